@@ -162,6 +162,17 @@ fn nothing_of_a_command_is_left_for_the_next_holder_if_its_lock_is_killed() {
 }
 
 #[test]
+fn nothing_of_a_command_is_left_for_the_next_holder_if_its_lock_is_told_to_end() {
+    let store = Store::start();
+    let mut told = Locked::start(&store, &["--lease", "3s"], &format!("{NESTED} cat"));
+    let nested = told.line();
+    signal(&told.child, "-TERM");
+    assert_eq!(store.run(&["lock", "door", "true"]).code, Some(0));
+    assert!(!is_running(&nested));
+    told.end();
+}
+
+#[test]
 fn a_command_whose_guard_is_killed_ends_before_the_lock_is_free() {
     let store = Store::start();
     let kills = format!("{NESTED} cat; kill -KILL $PPID; sleep 60");

@@ -53,6 +53,7 @@ pub async fn run(
     let mut running = Running {
         guard: id.expect("a process has an id until it was waited for"),
         child,
+        is_told_to_end: false,
     };
     let status = tokio::select! {
         status = running.end(signals) => status?,
@@ -61,17 +62,19 @@ pub async fn run(
             return Ok(Ended::Lost);
         }
     };
-    if let Some(code) = status.code() {
-        return Ok(Ended::With(code));
+    // A shell that a signal ends leaves its programs running, and so does a guard that was killed.
+    if running.is_told_to_end || status.code().is_none() {
+        descendants::end(getpid(), guard::grace(lease)).await;
     }
-    // Somebody has killed the guard, and not the command.
-    descendants::end(getpid(), guard::grace(lease)).await;
-    Ok(Ended::With(BY_SIGNAL + status.signal().unwrap_or(0)))
+    let by_signal = || BY_SIGNAL + status.signal().unwrap_or(0);
+    Ok(Ended::With(status.code().unwrap_or_else(by_signal)))
 }
 
 struct Running {
     child: Child,
     guard: Pid,
+    /// Whether a signal has come that asks programs to end.
+    is_told_to_end: bool,
 }
 
 impl Running {
@@ -90,9 +93,11 @@ impl Running {
         let on_terminal = guard::on_terminal();
         loop {
             let signal = tokio::select! {
-                status = self.child.wait() => return status,
+                biased;
                 signal = signals.next() => signal,
+                status = self.child.wait() => return status,
             };
+            self.is_told_to_end |= ![Signal::USR1, Signal::USR2].contains(&signal);
             let is_from_terminal = [Signal::INT, Signal::QUIT].contains(&signal);
             if on_terminal && is_from_terminal {
                 continue;
