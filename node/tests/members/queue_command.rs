@@ -177,6 +177,9 @@ fn what_no_file_names_is_told_and_removed_on_request() {
     store.done(&["queue", "set", "old", "--keep", "2d"]);
     store.done(&["queue", "pause", "old"]);
     store.done(&["schedule", "set", "old", "--every", "1h", "--queue", "q"]);
+    // What `CreateQueue` of SQS leaves behind is never told or removed.
+    store.done(&["queue", "set", "of-sqs", "--keep", "2d"]);
+    store.done(&["record", "put", "sqs/queues/of-sqs", "{}"]);
     let file = store.dir.path().join("queues.yaml");
     let apply = |text: &str, more: &[&str]| {
         std::fs::write(&file, text).unwrap();

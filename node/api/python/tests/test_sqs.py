@@ -86,6 +86,23 @@ def test_messages_are_tasks(member: Member, store: Store, namespace: str) -> Non
     assert (stats["completed"], stats["available"], stats["running"]) == (2, 0, 0)
 
 
+def test_a_queue_that_is_made_again_takes_the_same_message_again(member: Member, namespace: str) -> None:
+    client = client_of(member, namespace)
+    for _ in range(2):
+        url = client.create_queue(QueueName="a.fifo", Attributes={"FifoQueue": "true"})["QueueUrl"]
+        client.send_message(QueueUrl=url, MessageBody="b", MessageGroupId="g", MessageDeduplicationId="1")
+        assert len(client.receive_message(QueueUrl=url)["Messages"]) == 1
+        client.delete_queue(QueueUrl=url)
+
+
+def test_a_queue_keeps_the_rules_that_it_has(member: Member, store: Store, namespace: str) -> None:
+    store.set_queue("mail", attempts_max=3)
+    client_of(member, namespace).create_queue(QueueName="mail")
+    store.create("mail")
+    (task,) = store.claim("mail")
+    assert task.attempts_max == 3
+
+
 def test_a_message_that_fails_too_often_goes_to_another_queue(member: Member, namespace: str) -> None:
     client = client_of(member, namespace)
     dead = client.create_queue(QueueName="dead")["QueueUrl"]

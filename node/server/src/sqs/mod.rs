@@ -30,6 +30,7 @@ use uuid::Uuid;
 
 use self::fault::{Fault, Kind};
 use self::place::Ask;
+pub use self::queue::KEYS as QUEUE_KEYS;
 use crate::calls::Calls;
 use crate::error::Problem;
 use crate::http::read_body;

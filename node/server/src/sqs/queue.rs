@@ -13,10 +13,11 @@ use crate::error::{Case, Problem};
 /// Begins the keys of the records.
 pub const KEYS: &str = "sqs/queues/";
 
-/// What the record of a queue says, as JSON. Times are in seconds.
+/// What the record of a queue says, as JSON.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Settings {
-    pub created: u64,
+    pub created_ms: u64,
+    /// Unix time in seconds.
     pub modified: u64,
     pub attributes: Attributes,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -66,12 +66,12 @@ pub async fn create(ask: &Ask<'_>, request: Create) -> Result<Url, Fault> {
             };
         }
         set_rules(ask, &place, attributes::is_fifo(&set)).await?;
-        let now = now_ms() / 1_000;
+        let created_ms = now_ms();
         let queue = Queue {
             place: place.clone(),
             settings: Settings {
-                created: now,
-                modified: now,
+                created_ms,
+                modified: created_ms / 1_000,
                 attributes: set.clone(),
                 tags: request.tags.clone(),
             },
@@ -119,22 +119,23 @@ pub async fn check_redrive(ask: &Ask<'_>, place: &Place, set: &Attributes) -> Re
     ))
 }
 
-/// Lets a task that was not finished run again at once, as SQS does. Rules that somebody has set beside these stay.
+/// Lets a task that was not finished run again at once, as SQS does. Rules that somebody has set stay.
 async fn set_rules(ask: &Ask<'_>, place: &Place, is_fifo: bool) -> Result<(), Problem> {
     let (namespace, queue) = (place.namespace.clone(), place.queue.clone());
     let get = v1::GetQueueRequest {
         namespace: namespace.clone(),
         queue: queue.clone(),
     };
-    let rules = ask.call(get).await?.rules;
-    let rules = v1::QueueRules {
-        attempts_max: ATTEMPTS_MAX,
-        crashes_max: ATTEMPTS_MAX,
-        retry_ms_first: 1,
-        retry_ms_max: 1,
-        ordered: is_fifo,
-        ..rules.unwrap_or_default()
-    };
+    let mut rules = ask.call(get).await?.rules.unwrap_or_default();
+    for most in [&mut rules.attempts_max, &mut rules.crashes_max] {
+        if *most == 0 {
+            *most = ATTEMPTS_MAX;
+        }
+    }
+    if (rules.retry_ms_first, rules.retry_ms_max) == (0, 0) {
+        (rules.retry_ms_first, rules.retry_ms_max) = (1, 1);
+    }
+    rules.ordered |= is_fifo;
     let set = v1::SetQueueRequest {
         namespace,
         queue,

@@ -255,7 +255,9 @@ async fn send_once(ask: &Ask<'_>, queue: &Queue, ready: Ready) -> Result<Sent, F
         _ => String::new(),
     };
     let deduplication = ready.deduplication.unwrap_or_default();
-    let key = format!("{SENT}{}/{scope}{deduplication}", queue.place.queue);
+    // A queue that was deleted and made again knows none of the earlier ids.
+    let (name, created_ms) = (&queue.place.queue, queue.settings.created_ms);
+    let key = format!("{SENT}{name}/{created_ms}/{scope}{deduplication}");
     let is_new = Is::Record(v1::RecordIs {
         key: key.clone(),
         revision: 0,

@@ -66,7 +66,7 @@ pub async fn get_attributes(ask: &Ask<'_>, request: GetAttributes) -> Result<Sho
             "ApproximateNumberOfMessagesDelayed",
             stats.scheduled + stats.pending,
         ),
-        ("CreatedTimestamp", queue.settings.created),
+        ("CreatedTimestamp", queue.settings.created_ms / 1_000),
         ("LastModifiedTimestamp", queue.settings.modified),
     ] {
         all.insert(name.into(), number.to_string());

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use taskstore_api::{CallError, v1};
+use tonic::Code;
 
 use super::All;
 use crate::cli::store::{PAGE_SIZE, Session};
@@ -16,6 +17,7 @@ pub enum Other {
 pub async fn find(store: &Session, named: &All) -> Result<Vec<Other>, CallError> {
     let mut others = Vec::new();
     if let Some(named) = &named.queues {
+        let mut unnamed = Vec::new();
         let request = v1::ListQueuesRequest {
             namespace: store.namespace.clone(),
             page_size: PAGE_SIZE,
@@ -25,10 +27,14 @@ pub async fn find(store: &Session, named: &All) -> Result<Vec<Other>, CallError>
             let set = page.queues.into_iter();
             let set = set.filter(|queue| queue.has_rules || queue.paused);
             let names = set.map(|queue| queue.queue);
-            let unnamed = names.filter(|name| !named.contains_key(name));
-            others.extend(unnamed.map(Other::Queue));
+            unnamed.extend(names.filter(|name| !named.contains_key(name)));
         };
         store.client.pages(request, read).await?;
+        for queue in unnamed {
+            if !is_of_sqs(store, &queue).await? {
+                others.push(Other::Queue(queue));
+            }
+        }
     }
     if let Some(named) = &named.schedules {
         let request = v1::ListSchedulesRequest {
@@ -44,6 +50,20 @@ pub async fn find(store: &Session, named: &All) -> Result<Vec<Other>, CallError>
         store.client.pages(request, read).await?;
     }
     Ok(others)
+}
+
+/// Whether a client of SQS has made the queue. Its rules are what makes it behave like one of SQS.
+async fn is_of_sqs(store: &Session, queue: &str) -> Result<bool, CallError> {
+    let request = v1::GetRecordsRequest {
+        namespace: store.namespace.clone(),
+        keys: vec![format!("{}{queue}", server::SQS_QUEUE_KEYS)],
+        ..Default::default()
+    };
+    match store.client.get_records(request).await {
+        // Managing queues takes no right on records.
+        Err(error) if error.code == Code::PermissionDenied => Ok(false),
+        found => Ok(!found?.records.is_empty()),
+    }
 }
 
 impl Other {
