@@ -48,7 +48,7 @@ pub struct Artifacts {
     /// Pushes the images there, and lists them with their digests in `images.txt`.
     #[arg(long)]
     pub push: bool,
-    /// The folder to write, which is emptied first. Default: `artifacts` in the target folder.
+    /// The folder to write: an empty one, or that of an earlier release, which is replaced. Default: `artifacts` in the target folder.
     #[arg(long)]
     pub into: Option<PathBuf>,
     /// The tag of the release. Refused unless it names the version of these sources.
@@ -93,7 +93,18 @@ pub async fn write(settings: &Artifacts) -> Result<PathBuf> {
         false => vec![Architecture::here()?, Architecture::other()?],
     };
     let folder = match &settings.into {
-        Some(folder) => folder.clone(),
+        Some(folder) => {
+            let is_empty = fs::read_dir(folder).map_or(true, |mut files| files.next().is_none());
+            ensure!(
+                is_empty
+                    || ["install.yaml", CHECKSUMS]
+                        .iter()
+                        .all(|name| folder.join(name).exists()),
+                "--into {} is neither empty nor an earlier release",
+                folder.display()
+            );
+            folder.clone()
+        }
         None => programs::target_folder().await?.join("artifacts"),
     };
     if folder.exists() {
