@@ -1,7 +1,7 @@
 //! What a write can do: a file for each effect, and the table of them.
 //!
-//! A new effect on records takes a message in `records.proto`, a row in the table, and a file. In the file are its
-//! fields, the checks of what a caller asks for, the level at which it starts, and what it does.
+//! A new effect on records takes a message in `records.proto`, a row in the table with the level at which it starts, and
+//! a file with its fields, the checks of what a caller asks for, and what it does.
 
 mod acquire;
 mod add;
@@ -35,7 +35,7 @@ use crate::task::settle::{ExtendPlan, SettlePlan};
 use crate::validate::{Fields, Invalid};
 
 macro_rules! effects {
-    ($($(#[$doc:meta])* $name:ident($fields:ty) $(from $message:ident)?;)*) => {
+    ($($(#[$doc:meta])* $name:ident($fields:ty) $(from $message:ident)?, level $level:literal;)*) => {
         /// Persisted as postcard: rows of the table are only ever appended.
         #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
         pub enum Effect {
@@ -46,6 +46,13 @@ macro_rules! effects {
             pub fn rule(&self) -> &dyn EffectRule {
                 match self {
                     $(Effect::$name(effect) => effect,)*
+                }
+            }
+
+            /// The feature level at which the effect starts.
+            pub fn level(&self) -> u32 {
+                match self {
+                    $(Effect::$name(_) => $level,)*
                 }
             }
 
@@ -64,19 +71,19 @@ macro_rules! effects {
 }
 
 effects! {
-    Put(Put) from Put;
-    Delete(Delete) from Delete;
-    Add(Add) from Add;
-    Acquire(Acquire) from Acquire;
+    Put(Put) from Put, level 2;
+    Delete(Delete) from Delete, level 2;
+    Add(Add) from Add, level 2;
+    Acquire(Acquire) from Acquire, level 2;
     /// Up to feature level 4, as is `CreateTied`.
     #[serde(with = "Task::<Option<Unique>>")]
-    Create(CreateTask);
-    Settle(SettleTask);
-    Release(Release);
-    Extend(ExtendLease);
+    Create(CreateTask), level 2;
+    Settle(SettleTask), level 2;
+    Release(Release), level 2;
+    Extend(ExtendLease), level 2;
     #[serde(with = "Task::<(Option<Unique>, Tie)>")]
-    CreateTied(CreateTask);
-    CreateTask(CreateTask);
+    CreateTied(CreateTask), level 3;
+    CreateTask(CreateTask), level 5;
 }
 
 pub trait EffectRule {
@@ -181,15 +188,6 @@ impl<'a> Subject<'a> {
 }
 
 impl Effect {
-    /// The feature level at which the effect starts.
-    pub fn level(&self) -> u32 {
-        match self {
-            Effect::CreateTied(_) => 3,
-            Effect::CreateTask(_) => 5,
-            _ => 2,
-        }
-    }
-
     /// The task that this effect creates, with its queue.
     pub fn creates(&self) -> Option<(&Name, &NewTask)> {
         match self.rule().subject() {
