@@ -3055,19 +3055,19 @@ pub struct NewTask {
     #[prost(string, tag = "13")]
     pub parent: ::prost::alloc::string::String,
     /// Up to eight texts by which tasks are listed, run again, cancelled and deleted, such as "customer=7".
-    #[prost(string, repeated, tag = "100")]
+    #[prost(string, repeated, tag = "14")]
     pub labels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The longest time that an attempt may take, however often its lease is extended; 0 means no limit. An attempt that
     /// takes longer has failed.
-    #[prost(uint64, tag = "101")]
+    #[prost(uint64, tag = "15")]
     pub run_ms_max: u64,
     /// Unix time in milliseconds. A task that no worker has started by then is discarded; 0 means never.
-    #[prost(uint64, tag = "102")]
+    #[prost(uint64, tag = "16")]
     pub start_by_ms: u64,
     /// The trace that the task belongs to, as the headers of these names have it (W3C Trace Context).
-    #[prost(string, tag = "103")]
+    #[prost(string, tag = "100")]
     pub traceparent: ::prost::alloc::string::String,
-    #[prost(string, tag = "104")]
+    #[prost(string, tag = "101")]
     pub tracestate: ::prost::alloc::string::String,
 }
 impl ::prost::Name for NewTask {
@@ -3154,15 +3154,15 @@ pub struct Task {
     #[prost(string, tag = "29")]
     pub progress: ::prost::alloc::string::String,
     /// The fields of the create with the same names.
-    #[prost(string, repeated, tag = "100")]
+    #[prost(string, repeated, tag = "30")]
     pub labels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(uint64, tag = "101")]
+    #[prost(uint64, tag = "31")]
     pub run_ms_max: u64,
-    #[prost(uint64, tag = "102")]
+    #[prost(uint64, tag = "32")]
     pub start_by_ms: u64,
-    #[prost(string, tag = "103")]
+    #[prost(string, tag = "100")]
     pub traceparent: ::prost::alloc::string::String,
-    #[prost(string, tag = "104")]
+    #[prost(string, tag = "101")]
     pub tracestate: ::prost::alloc::string::String,
 }
 impl ::prost::Name for Task {

@@ -134,13 +134,15 @@ pub const RESULTS_BYTES_MAX: u64 = 256 << 20;
 pub const ERROR_BYTES_CROWDED: usize = 32;
 /// The same for a task that is discarded: it stays for long, and people read why.
 pub const ERROR_BYTES_DISCARDED_CROWDED: usize = 256;
-/// Bytes of the labels, limits of time and trace of one task, and of its progress.
+/// Bytes of the labels and the trace of one task, and of its progress.
 pub const DETAILS_BYTES_MAX: usize = 4 << 10;
 pub const PROGRESS_BYTES_MAX: usize = 4 << 10;
 pub const LABELS_MAX: usize = 8;
-/// The memory that these take in a store. Each task that has any takes about so many bytes beside them.
+/// The memory of all labels, limits of time, traces and progress in a store, and that of one task without its texts.
 pub const ALL_DETAILS_BYTES_MAX: u64 = 256 << 20;
-pub const DETAILS_BYTES_BESIDE: u64 = 96;
+pub const DETAILS_BYTES_BESIDE: u64 = 128;
+/// The memory of a label without its text.
+pub const LABEL_BYTES_BESIDE: usize = 16;
 /// Errors of one task that are kept with their times, and bytes of the text of each but the current one.
 pub const ERRORS_MAX: usize = 5;
 pub const EARLIER_ERROR_BYTES_MAX: usize = 1 << 10;

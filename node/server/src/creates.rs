@@ -31,9 +31,9 @@ pub fn create_batch(request: v1::CreateBatchRequest, arrival: Arrival) -> Checke
     Ok(create_all(namespace, queue, tasks, arrival))
 }
 
-/// Returns the bytes that the caller brings along. Everything else of a task is small.
+/// Returns the bytes that the caller brings along.
 pub fn bytes(task: &NewTask, extras: &Extras) -> usize {
-    task.payload.len() + extras.details.len()
+    task.payload.len() + extras.bytes()
 }
 
 fn create_all(
@@ -50,14 +50,17 @@ fn create_all(
     Request::Write(create.at_level(arrival.level))
 }
 
-/// Fields that only go with the task are in here, too, and need no check of their own.
-fn details(at: Fields, task: &v1::NewTask, arrival: Arrival) -> Checked<Details> {
-    let details = Details::of(task);
-    if details.is_empty() {
-        return Ok(details);
-    }
+/// Carried fields are among the details, and need no check of their own.
+fn details(at: Fields, task: &v1::NewTask, arrival: Arrival) -> Checked<Option<Box<Details>>> {
+    let Some(details) = Details::of(task) else {
+        return Ok(None);
+    };
     if arrival.level < 5 {
-        return Err(Rejection::FeatureNotActive { level: 5 }.into());
+        // Clients add a trace by themselves, which must not cost the task while a store is upgraded.
+        return match details.decides() {
+            true => Err(Rejection::FeatureNotActive { level: 5 }.into()),
+            false => Ok(None),
+        };
     }
     labels(at, "labels", &task.labels)?;
     at.time_ms("start_by_ms", task.start_by_ms, arrival.now_ms)?;
@@ -66,8 +69,8 @@ fn details(at: Fields, task: &v1::NewTask, arrival: Arrival) -> Checked<Details>
         return Err(at.invalid("start_by_ms", bound).into());
     }
     let whole = "labels, traceparent and tracestate together";
-    at.fits(whole, details.len(), DETAILS_BYTES_MAX)?;
-    Ok(details)
+    at.fits(whole, details.bytes(), DETAILS_BYTES_MAX)?;
+    Ok(Some(details))
 }
 
 pub fn labels(at: Fields, name: &str, labels: &[String]) -> Checked<()> {
@@ -135,7 +138,11 @@ mod tests {
             ..ARRIVAL
         };
         // The number and the length of the field take five bytes.
-        fits(create_batch(batch(Vec::new(), "s".repeat(bytes - 5)), now).unwrap());
+        let mut largest = batch(Vec::new(), "s".repeat(bytes - 5));
+        for task in &mut largest.tasks {
+            (task.run_ms_max, task.start_by_ms) = (u64::MAX, NOT_BEFORE_AHEAD_MS_MAX);
+        }
+        fits(create_batch(largest, now).unwrap());
         assert!(create_batch(batch(vec![7; bytes], "s".into()), now).is_err());
     }
 
@@ -164,6 +171,22 @@ mod tests {
             queue: "q".repeat(NAME_CHARS_MAX),
             tasks: tasks.collect(),
         }
+    }
+
+    #[test]
+    fn a_store_below_level_5_takes_a_task_without_its_trace_and_refuses_one_with_labels() {
+        let arrival = Arrival {
+            level: 4,
+            ..ARRIVAL
+        };
+        let mut task = v1::NewTask {
+            traceparent: "00-1-2-01".into(),
+            ..v1::NewTask::default()
+        };
+        let (_, extras) = new_task(REQUEST, task.clone(), arrival).unwrap();
+        assert_eq!(extras, Extras::default());
+        task.labels.push("customer=7".into());
+        assert!(new_task(REQUEST, task, arrival).is_err());
     }
 
     #[test]

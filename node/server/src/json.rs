@@ -10,7 +10,7 @@ mod wire;
 
 pub use self::read::{Named, read, read_parameters, read_raw};
 pub use self::show::Shown;
-pub use self::wire::{Value, has, last_bytes, last_number};
+pub use self::wire::{Value, fields, has, last_bytes, last_number};
 
 use std::fmt;
 

@@ -46,6 +46,7 @@ mod schedules;
 pub mod sites;
 mod sqs;
 mod stream;
+mod unknown;
 mod unread;
 
 use std::sync::Arc;
@@ -55,6 +56,7 @@ use axum::extract::Request;
 use self::calls::Calls;
 use self::front::Front;
 use self::sites::Sites;
+pub use self::sqs::QUEUE_KEYS as SQS_QUEUE_KEYS;
 
 /// Returns the client port, with gRPC, JSON and SQS side by side. `incarnation` is that of this member.
 pub fn router(calls: Calls, incarnation: u16, sites: Sites) -> axum::Router {

@@ -22,6 +22,7 @@ use super::protocol::{self, Kind};
 use super::queues;
 use super::records::{self, single};
 use super::schedules;
+use super::unknown;
 use service::request::{Request, Response};
 use state::access::Right;
 use state::command::Action;
@@ -331,9 +332,11 @@ fn serve<Q: Call>(
     patience: Patience,
 ) -> BoxFuture<'_, Result<Vec<u8>, Problem>> {
     Box::pin(async move {
-        let request = frames::decode::<Q>(request)
+        let decoded = frames::decode::<Q>(request.clone())
             .map_err(|malformed| Problem::field("message", format!("is malformed: {malformed}")))?;
-        Ok(calls.call(request, patience).await?.encode_to_vec())
+        unknown::refuse(Q::operation().request, &request)?;
+        drop(request);
+        Ok(calls.call(decoded, patience).await?.encode_to_vec())
     })
 }
 

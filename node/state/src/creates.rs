@@ -34,7 +34,14 @@ impl<T> CreateTasks<T> {
 pub struct Extras {
     pub unique: Option<Unique>,
     pub tie: Tie,
-    pub details: Details,
+    pub details: Option<Box<Details>>,
+}
+
+impl Extras {
+    /// The bytes that the caller brings along beside the payload. Everything else of a task is small.
+    pub fn bytes(&self) -> usize {
+        self.details.as_deref().map_or(0, Details::bytes)
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,7 +55,11 @@ pub struct Unique {
 }
 
 /// Makes a new task of a message whose fields were checked. `details` are those of the message.
-pub fn of_message(id: TaskId, message: v1::NewTask, details: Details) -> (NewTask, Extras) {
+pub fn of_message(
+    id: TaskId,
+    message: v1::NewTask,
+    details: Option<Box<Details>>,
+) -> (NewTask, Extras) {
     let task = NewTask {
         id,
         kind: message.kind,

@@ -96,7 +96,8 @@ pub fn last_number(message: &[u8], number: u32) -> u64 {
     }
 }
 
-fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, Value<'_>)> {
+/// Returns the numbers and values of all fields, in order.
+pub fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, Value<'_>)> {
     std::iter::from_fn(move || {
         let (number, wire_type) = decode_key(&mut message).ok()?;
         let value = decode_varint(&mut message).ok()?;

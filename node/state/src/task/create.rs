@@ -109,7 +109,9 @@ impl Rule for CreateTask<'_> {
             queues: usize::from(known_queue.is_none()),
         };
         state.check_room(namespace, &room)?;
-        state.check_room_for_details(&extras.details)?;
+        if extras.details.is_some() {
+            state.check_room_for_details()?;
+        }
         if let Some(parent) = &extras.tie.parent
             && !self.together.created.contains(&parent)
         {
@@ -182,10 +184,10 @@ impl Rule for CreateTask<'_> {
             let key = unique.key.into();
             state.insert_key(KeyRow { seq, key });
         }
-        if !extras.details.is_empty() {
+        if let Some(details) = extras.details {
             let row = DetailsRow {
                 seq,
-                details: extras.details,
+                details: *details,
                 ..DetailsRow::default()
             };
             state.tables.details.set(row, &mut state.scratch);

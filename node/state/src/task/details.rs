@@ -1,31 +1,29 @@
-//! What few tasks have: labels, limits of time, progress, and fields that the store only carries, such as a trace.
-//!
-//! `NewTask` and `Task` have these fields under the same numbers, from `FIRST` on. The store keeps their bytes as they
-//! came and never encodes them again. So members of two versions agree about a field that only one of them knows, and a
-//! field that decides nothing needs no code here.
+//! What few tasks have: labels, limits of time, progress, and the fields that the store only carries.
 
 use std::sync::Arc;
 
-use bytes::{Buf, Bytes};
-use prost::Message;
-use prost::encoding::{DecodeContext, decode_key, skip_field};
 use serde::{Deserialize, Serialize};
 use taskstore_api::v1;
 
+use super::carried::Carried;
 use super::failure;
 use super::row::TaskRow;
 use super::settle::SettlePlan;
 use crate::State;
 use crate::command::{Limit, Rejection, Settle, SettleAction};
 use crate::rule::Rule;
-use limits::DETAILS_BYTES_BESIDE;
+use limits::{DETAILS_BYTES_BESIDE, LABEL_BYTES_BESIDE};
 
-/// The lowest number of such a field.
-const FIRST: u32 = 100;
-
-/// The encoded fields.
+/// Persisted as postcard, so a new field that decides takes a new feature level.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Details(Bytes);
+pub struct Details {
+    labels: Box<[Box<str>]>,
+    /// 0: no limit.
+    run_ms_max: u64,
+    /// Unix time; 0: never.
+    start_by_ms: u64,
+    carried: Carried,
+}
 
 /// Persisted as postcard: fields are only ever appended.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,39 +38,38 @@ pub struct DetailsRow {
 }
 
 impl Details {
-    /// Takes these fields out of the message of a new task.
-    pub fn of(task: &v1::NewTask) -> Details {
-        let encoded = Bytes::from(task.encode_to_vec());
-        let (mut rest, mut kept) = (encoded.clone(), Vec::new());
-        while rest.has_remaining() {
-            let start = encoded.len() - rest.remaining();
-            let (number, wire_type) = decode_key(&mut rest).expect("it was just encoded");
-            skip_field(wire_type, number, &mut rest, DecodeContext::default())
-                .expect("it was just encoded");
-            if number >= FIRST {
-                kept.extend_from_slice(&encoded[start..encoded.len() - rest.remaining()]);
-            }
-        }
-        Details(kept.into())
+    /// Takes the details out of the message of a new task, if it has any.
+    pub fn of(task: &v1::NewTask) -> Option<Box<Details>> {
+        let details = Details {
+            labels: task.labels.iter().map(|label| label[..].into()).collect(),
+            run_ms_max: task.run_ms_max,
+            start_by_ms: task.start_by_ms,
+            carried: Carried::of(task),
+        };
+        (details != Details::default()).then(|| Box::new(details))
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+    /// Whether the task would behave otherwise without these details.
+    pub fn decides(&self) -> bool {
+        let carried_alone = Details {
+            carried: self.carried.clone(),
+            ..Details::default()
+        };
+        *self != carried_alone
     }
 
-    pub fn len(&self) -> usize {
-        self.0.len()
-    }
-
-    fn read(&self) -> v1::NewTask {
-        v1::NewTask::decode(self.0.clone()).unwrap_or_default()
+    /// The bytes of labels and carried fields, as limits count them.
+    pub fn bytes(&self) -> usize {
+        let labels = self.labels.iter();
+        let labels: usize = labels.map(|label| label.len() + LABEL_BYTES_BESIDE).sum();
+        labels + self.carried.bytes()
     }
 }
 
 impl DetailsRow {
     /// The memory that the row takes, about.
     pub fn bytes(&self) -> u64 {
-        (self.details.len() + self.progress.len()) as u64 + DETAILS_BYTES_BESIDE
+        (self.details.bytes() + self.progress.len()) as u64 + DETAILS_BYTES_BESIDE
     }
 }
 
@@ -85,10 +82,10 @@ impl State {
         self.tables.details.get(&seq)
     }
 
-    /// Whether the store has room for the details of a new task.
-    pub(super) fn check_room_for_details(&self, details: &Details) -> Result<(), Rejection> {
+    /// Refuses the details of a new task if those of all tasks have reached their limit.
+    pub(super) fn check_room_for_details(&self) -> Result<(), Rejection> {
         let most = self.bounds.details_bytes_max;
-        match details.is_empty() || self.tables.details.bytes() < most {
+        match self.tables.details.bytes() < most {
             true => Ok(()),
             false => Err(self.at_limit(Limit::DetailsBytes, most)),
         }
@@ -97,8 +94,15 @@ impl State {
     /// Takes the details into the message of a task.
     pub(super) fn show_details(&self, row: &TaskRow, task: &mut v1::Task) {
         if let Some(found) = self.details(row.seq) {
-            task.merge(found.details.0.clone())
-                .expect("both messages have these fields");
+            let Details {
+                labels,
+                run_ms_max,
+                start_by_ms,
+                carried,
+            } = &found.details;
+            task.labels = labels.iter().map(|label| label.to_string()).collect();
+            (task.run_ms_max, task.start_by_ms) = (*run_ms_max, *start_by_ms);
+            carried.show(task);
             task.progress = found.progress.to_string();
         }
     }
@@ -110,15 +114,15 @@ impl State {
         let Some(found) = self.details(seq) else {
             return false;
         };
-        let has = found.details.read().labels;
-        labels.iter().all(|label| has.contains(label))
+        let has = |label: &String| found.details.labels.iter().any(|own| **own == **label);
+        labels.iter().all(has)
     }
 
     /// Whether no worker has started the task by the time that its create has named.
     pub(super) fn is_too_late(&self, row: &TaskRow) -> bool {
         row.past().token == 0
             && self.details(row.seq).is_some_and(|found| {
-                let start_by_ms = found.details.read().start_by_ms;
+                let start_by_ms = found.details.start_by_ms;
                 start_by_ms != 0 && start_by_ms < self.wall_time_ms()
             })
     }
@@ -140,7 +144,7 @@ impl State {
     /// A worker gets the task. Returns the lease time at which the attempt has to be over, if there is a limit.
     pub(super) fn begin_run(&mut self, seq: u64) -> Option<u64> {
         let found = self.details(seq)?;
-        let run_ms_max = found.details.read().run_ms_max;
+        let run_ms_max = found.details.run_ms_max;
         if run_ms_max == 0 {
             return None;
         }

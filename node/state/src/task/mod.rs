@@ -2,6 +2,7 @@
 
 pub(super) mod act;
 pub(super) mod available;
+pub mod carried;
 mod change;
 mod claim;
 pub(super) mod create;

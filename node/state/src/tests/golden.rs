@@ -533,6 +533,8 @@ fn level_5(golden: &mut Golden) {
     let details = Details::of(&v1::NewTask {
         labels: vec!["l".into()],
         run_ms_max: 300,
+        start_by_ms: 7,
+        traceparent: "t".into(),
         ..v1::NewTask::default()
     });
     let extras = Extras {
@@ -554,7 +556,7 @@ fn level_5(golden: &mut Golden) {
     golden.line("5/command/report", Command::Report(extend, "p".into()));
     let row = DetailsRow {
         seq: 1,
-        details,
+        details: *details.unwrap(),
         progress: "p".into(),
         run_until_ms: 300,
     };

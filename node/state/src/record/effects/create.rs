@@ -28,7 +28,7 @@ impl EffectRule for CreateTask {
     }
 
     fn bytes(&self) -> usize {
-        self.task.payload.len() + self.extras.details.len()
+        self.task.payload.len() + self.extras.bytes()
     }
 
     fn brings_data(&self) -> bool {

@@ -145,7 +145,7 @@ impl Player {
         }
     }
 
-    fn details(&mut self, world: &World) -> Details {
+    fn details(&mut self, world: &World) -> Option<Box<Details>> {
         let now_ms = world.wall_time_ms;
         Details::of(&v1::NewTask {
             labels: match self.below(3) {
