@@ -19,7 +19,7 @@ use super::read;
 use super::view::MembershipView;
 use storage::log::budget::Budget;
 use storage::machine::Machine;
-use storage::types::{EntryBytes, LogId, MemberName, Outcomes, StoredMembership, TypeConfig};
+use storage::types::{EntryBytes, LogId, MemberName, Outcomes, TypeConfig};
 
 /// The openraft engine over our log and state machine.
 pub type Raft = openraft::Raft<TypeConfig, Machine>;
@@ -82,7 +82,7 @@ impl<T: openraft::OptionalSend + openraft::OptionalSync + Clone + 'static> Engin
 /// A handle to the running engine.
 #[derive(Clone)]
 pub struct Consensus {
-    raft: Arc<Raft>,
+    raft: Raft,
     role: watch::Receiver<Role>,
     budget: Arc<Budget>,
 }
@@ -91,7 +91,6 @@ impl Consensus {
     /// Wraps a running engine and follows its role until it ends. `budget` is that of its log.
     pub fn new(raft: Raft, budget: Arc<Budget>) -> Consensus {
         let (sender, role) = watch::channel(Role::Follows { leader: None });
-        let raft = Arc::new(raft);
         tokio::spawn(follow_role(raft.clone(), sender));
         Consensus { raft, role, budget }
     }
@@ -288,14 +287,10 @@ impl Consensus {
             Err(RaftError::APIError(error)) => {
                 // Another founder was initialized first. Its configuration is already here, or follows its
                 // request for a vote.
-                let known = self.first_membership().await;
-                let same = known.is_some_and(|known| {
-                    known
-                        .nodes()
-                        .map(|(id, name)| (*id, name.clone()))
-                        .collect::<BTreeMap<_, _>>()
-                        == members
-                });
+                let has_one = |metrics: &RaftMetrics| metrics.membership_config.log_id().is_some();
+                let wait = self.raft.wait(Some(INITIALIZE_PATIENCE));
+                let known = wait.metrics(has_one, "the first configuration").await;
+                let same = known.is_ok_and(|known| known.membership_config.nodes().eq(&members));
                 match same {
                     true => Ok(()),
                     false => Err(ChangeError::Refused(error.to_string())),
@@ -303,26 +298,6 @@ impl Consensus {
             }
             Err(RaftError::Fatal(fatal)) => Err(ChangeError::Unknown(fatal.to_string())),
         }
-    }
-
-    /// Returns the configuration that this member knows, and waits a little for one.
-    async fn first_membership(&self) -> Option<Arc<StoredMembership>> {
-        let mut watch = self.watch_metrics();
-        let known = async {
-            loop {
-                let membership = watch.current().membership_config;
-                if membership.log_id().is_some() {
-                    return Some(membership);
-                }
-                if !watch.changed().await {
-                    return None;
-                }
-            }
-        };
-        tokio::time::timeout(INITIALIZE_PATIENCE, known)
-            .await
-            .ok()
-            .flatten()
     }
 
     /// Changes the membership if `term` and the effective configuration, given by its (term, index), still
@@ -420,7 +395,7 @@ fn successor_of(
 }
 
 /// Turns what the engine reports into `Role` until the engine ends.
-async fn follow_role(raft: Arc<Raft>, sender: watch::Sender<Role>) {
+async fn follow_role(raft: Raft, sender: watch::Sender<Role>) {
     let (mut standing, mut progress) = (raft.server_metrics(), raft.data_metrics());
     loop {
         let leads = standing.borrow_and_update().clone();

@@ -2,28 +2,27 @@
 
 use std::sync::Arc;
 
-use openraft::Raft;
 use openraft::Snapshot;
-use openraft::alias::SnapshotDataOf;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use openraft::storage::RaftStateMachine;
 
-use super::transport::inbox::SnapshotSink;
+use super::consensus::Raft;
 use super::transport::server::{RaftDoor, Stopped};
 use super::transport::snapshot::SnapshotMeta;
 use super::transport::wire::Facts;
 use storage::log::budget::Budget;
+use storage::snapshot::SnapshotHandle;
+use storage::store::Store;
 use storage::types::{TypeConfig, Vote};
 
 type C = TypeConfig;
 
 /// `sink` stores arriving snapshots. `facts` returns what this member tells its leader.
-pub struct Door<SM: RaftStateMachine<C>, K, F> {
-    pub raft: Raft<C, SM>,
-    pub sink: Arc<K>,
+pub struct Door<F> {
+    pub raft: Raft,
+    pub sink: Arc<Store>,
     pub budget: Arc<Budget>,
     pub facts: F,
 }
@@ -32,15 +31,10 @@ fn stopped(error: impl std::fmt::Display) -> Stopped {
     Stopped(error.to_string())
 }
 
-impl<SM, K, F> RaftDoor for Door<SM, K, F>
-where
-    SM: RaftStateMachine<C>,
-    K: SnapshotSink<Data = SnapshotDataOf<C, SM>>,
-    F: Fn() -> Facts + Send + Sync + 'static,
-{
-    type Sink = K;
+impl<F: Fn() -> Facts + Send + Sync + 'static> RaftDoor for Door<F> {
+    type Sink = Store;
 
-    fn sink(&self) -> &Arc<K> {
+    fn sink(&self) -> &Arc<Store> {
         &self.sink
     }
 
@@ -78,7 +72,7 @@ where
         &self,
         vote: Vote,
         meta: SnapshotMeta,
-        data: SnapshotDataOf<C, SM>,
+        data: SnapshotHandle,
     ) -> Result<SnapshotResponse<C>, String> {
         let snapshot = Snapshot {
             meta,

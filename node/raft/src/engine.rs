@@ -17,7 +17,6 @@ use super::transport::wire::Facts;
 use storage::log::disk::Disk;
 use storage::log_store::LogStore;
 use storage::machine::Machine;
-use storage::snapshot::SnapshotHandle;
 use storage::store::Store;
 
 /// Starts Raft on the log and state that the start table has chosen. Raft votes at once, and replays the log in the
@@ -31,13 +30,17 @@ pub async fn start<D: Disk>(
 ) -> Result<Consensus, String> {
     let me = peers.me();
     let config = config::openraft(&me.cluster_id, timings).map_err(|error| error.to_string())?;
-    let network: NetworkFactory<SnapshotHandle> = NetworkFactory::new(peers.clone());
+    let network = NetworkFactory::new(peers.clone());
     let budget = log.budget().clone();
     let (log, machine) = (log.replayed_later(), Machine::new(store));
     let raft = Raft::new(me.member_id, config, network, log, machine)
         .await
         .map_err(|error| error.to_string())?;
-    succession::watch(raft.clone(), peers, fenced.clone());
+    tokio::spawn(succession::watch(
+        raft.clone(),
+        peers.events(),
+        fenced.clone(),
+    ));
     let consensus = Consensus::new(raft, budget);
     consensus.stand_for_election(!*fenced.borrow());
     tokio::spawn(keep_members(consensus.clone(), peers.clone()));

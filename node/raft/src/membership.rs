@@ -8,11 +8,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::errors::{ClientWriteError, RaftError};
-use openraft::storage::RaftStateMachine;
 use openraft::vote::RaftLeaderId;
 use openraft::vote::leader_id_std::LeaderId;
-use openraft::{ChangeMembers, Precondition, Raft};
+use openraft::{ChangeMembers, Precondition};
 
+use super::consensus::Raft;
 use super::read;
 use storage::types::{LogId, MemberName, Membership, StoredMembership, TypeConfig};
 
@@ -59,11 +59,7 @@ pub enum ChangeError {
 }
 
 /// Changes the membership. Only the leader can.
-pub async fn change<SM: RaftStateMachine<C>>(
-    raft: &Raft<C, SM>,
-    change: Change,
-    guard: Guard,
-) -> Result<Changed, ChangeError> {
+pub async fn change(raft: &Raft, change: Change, guard: Guard) -> Result<Changed, ChangeError> {
     let before = effective(raft).await?;
     if done_already(&change, before.membership()) && *before.log_id() == guard.membership {
         return settled(raft, before, guard).await;
@@ -117,9 +113,7 @@ fn preconditions(guard: Guard) -> [Precondition<C>; 2] {
     ]
 }
 
-async fn effective<SM: RaftStateMachine<C>>(
-    raft: &Raft<C, SM>,
-) -> Result<StoredMembership, ChangeError> {
+async fn effective(raft: &Raft) -> Result<StoredMembership, ChangeError> {
     raft.with_raft_state(|state| StoredMembership::clone(state.membership_state.effective()))
         .await
         .map_err(|e| ChangeError::Unknown(e.to_string()))
@@ -170,8 +164,8 @@ fn shape(stored: StoredMembership) -> Changed {
 }
 
 /// Returns a membership that needs no change, once it is committed under this leader.
-async fn settled<SM: RaftStateMachine<C>>(
-    raft: &Raft<C, SM>,
+async fn settled(
+    raft: &Raft,
     membership: StoredMembership,
     guard: Guard,
 ) -> Result<Changed, ChangeError> {
@@ -198,8 +192,8 @@ async fn settled<SM: RaftStateMachine<C>>(
     ))
 }
 
-async fn failed<SM: RaftStateMachine<C>>(
-    raft: &Raft<C, SM>,
+async fn failed(
+    raft: &Raft,
     error: RaftError<C, ClientWriteError<C>>,
     change: &Change,
     guard: Guard,

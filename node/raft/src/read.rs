@@ -1,16 +1,14 @@
 //! Linearizable reads.
 
+use openraft::ReadPolicy;
 use openraft::metrics::Metric;
-use openraft::storage::RaftStateMachine;
-use openraft::{Raft, ReadPolicy};
 
-use storage::types::{LogId, TypeConfig};
+use super::consensus::Raft;
+use storage::types::LogId;
 
 /// Returns once a quorum has confirmed that this member leads, and everything committed before the call is applied.
 /// An error says why it cannot be confirmed.
-pub async fn confirm<SM: RaftStateMachine<TypeConfig>>(
-    raft: &Raft<TypeConfig, SM>,
-) -> Result<(), String> {
+pub async fn confirm(raft: &Raft) -> Result<(), String> {
     let read = raft.get_read_linearizer(ReadPolicy::ReadIndex).await;
     let read = read.map_err(|error| error.to_string())?;
     let needed = *read.read_log_id().log_id();
@@ -22,10 +20,7 @@ pub async fn confirm<SM: RaftStateMachine<TypeConfig>>(
 
 /// Waits until `needed` is applied, or an entry of a later leader, which may have replaced it at a smaller index.
 /// openraft's own wait compares indexes, so it would go on until somebody writes.
-async fn applied<SM: RaftStateMachine<TypeConfig>>(
-    raft: &Raft<TypeConfig, SM>,
-    needed: LogId,
-) -> Result<(), String> {
+async fn applied(raft: &Raft, needed: LogId) -> Result<(), String> {
     let wait = raft.wait(None);
     let applied = wait.ge(Metric::Applied(Some(needed)), "a read").await;
     applied.map(drop).map_err(|error| error.to_string())

@@ -7,20 +7,16 @@
 //! one voter has no lease until the next term, so it could help to elect another leader a little earlier.
 //! Reads are safe in any case: a quorum confirms them, and they trust no lease.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::raft::TransferLeaderRequest;
-use openraft::storage::RaftStateMachine;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
 
-use super::consensus::RaftMetrics;
-use super::transport::peers::{PeerEvent, Peers};
-use storage::types::TypeConfig;
+use super::consensus::{Raft, RaftMetrics};
+use super::transport::peers::PeerEvent;
 
 /// Voters ask one after the other with this pause between them, so that they do not split the vote.
 const RANK_PAUSE: Duration = Duration::from_millis(50);
@@ -28,20 +24,8 @@ const RANK_PAUSE: Duration = Duration::from_millis(50);
 const ROUNDS: u32 = 3;
 const ROUND_PAUSE: Duration = Duration::from_millis(150);
 
-/// Watches for dead leaders until `peers` is dropped.
-pub fn watch<SM: RaftStateMachine<TypeConfig>>(
-    raft: Raft<TypeConfig, SM>,
-    peers: &Arc<Peers>,
-    fenced: watch::Receiver<bool>,
-) {
-    tokio::spawn(run(raft, peers.events(), fenced));
-}
-
-async fn run<SM: RaftStateMachine<TypeConfig>>(
-    raft: Raft<TypeConfig, SM>,
-    mut events: Receiver<PeerEvent>,
-    fenced: watch::Receiver<bool>,
-) {
+/// Watches for dead leaders until the events end.
+pub async fn watch(raft: Raft, mut events: Receiver<PeerEvent>, fenced: watch::Receiver<bool>) {
     loop {
         match events.recv().await {
             Ok(PeerEvent::PeerDown(dead)) if !*fenced.borrow() => succeed(&raft, dead).await,
@@ -53,7 +37,7 @@ async fn run<SM: RaftStateMachine<TypeConfig>>(
 
 /// Tries a few times to be elected in place of `dead`. Returns after the last try, whether or not it
 /// succeeded.
-pub async fn succeed<SM: RaftStateMachine<TypeConfig>>(raft: &Raft<TypeConfig, SM>, dead: u64) {
+pub async fn succeed(raft: &Raft, dead: u64) {
     let seen = raft.metrics().borrow_watched().clone();
     let Some(rank) = rank(&seen, dead) else {
         return;

@@ -258,7 +258,8 @@ impl<S: Above> ClusterOf<S> {
         )
         .await
         .unwrap();
-        succession::watch(raft.clone(), &peers, watch::channel(false).1);
+        let unfenced = watch::channel(false).1;
+        tokio::spawn(succession::watch(raft.clone(), peers.events(), unfenced));
         let consensus = Consensus::new(raft.clone(), log.budget().clone());
         tokio::spawn(keep_members(consensus.clone(), Arc::clone(&peers)));
         let (own, said) = watch::channel(Facts {
