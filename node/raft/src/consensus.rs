@@ -14,7 +14,7 @@ use openraft::impls::ProgressResponder;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use super::membership::{self, Change, ChangeError, Changed, Guard};
+use super::membership::{self, Change, ChangeError, Guard};
 use super::read;
 use super::view::MembershipView;
 use storage::log::budget::Budget;
@@ -309,10 +309,9 @@ impl Consensus {
         term: u64,
     ) -> Result<MembershipView, ChangeError> {
         let membership = expected.map(|(term, index)| LogId::new_term_index(term, index));
-        match membership::change(&self.raft, change, Guard { membership, term }).await? {
-            Changed::Uniform(stored) => Ok(MembershipView::new(&stored, true)),
-            Changed::Joint(stored) => Ok(MembershipView::new(&stored, false)),
-        }
+        let stored = membership::change(&self.raft, change, Guard { membership, term }).await?;
+        let is_uniform = stored.get_joint_config().len() == 1;
+        Ok(MembershipView::new(&stored, is_uniform))
     }
 
     /// Returns the members of the newest configuration that this one knows, without itself.

@@ -34,14 +34,6 @@ pub struct Guard {
     pub term: u64,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Changed {
-    /// Committed and uniform: the change is done.
-    Uniform(StoredMembership),
-    /// Only the first half is written. Repeat the change with this log id to finish it.
-    Joint(StoredMembership),
-}
-
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeError {
     /// Nothing was appended.
@@ -59,7 +51,11 @@ pub enum ChangeError {
 }
 
 /// Changes the membership. Only the leader can.
-pub async fn change(raft: &Raft, change: Change, guard: Guard) -> Result<Changed, ChangeError> {
+pub async fn change(
+    raft: &Raft,
+    change: Change,
+    guard: Guard,
+) -> Result<StoredMembership, ChangeError> {
     let before = effective(raft).await?;
     if done_already(&change, before.membership()) && *before.log_id() == guard.membership {
         return settled(raft, before, guard).await;
@@ -93,10 +89,7 @@ pub async fn change(raft: &Raft, change: Change, guard: Guard) -> Result<Changed
             let membership = written.membership.ok_or_else(|| {
                 ChangeError::Unknown("the entry that was written holds no membership".into())
             })?;
-            Ok(shape(StoredMembership::new(
-                Some(written.log_id),
-                membership,
-            )))
+            Ok(StoredMembership::new(Some(written.log_id), membership))
         }
         Err(error) => failed(raft, error, &change, guard).await,
     }
@@ -156,19 +149,12 @@ fn check(change: &Change, membership: &Membership) -> Result<(), String> {
     }
 }
 
-fn shape(stored: StoredMembership) -> Changed {
-    match stored.membership().get_joint_config().len() {
-        1 => Changed::Uniform(stored),
-        _ => Changed::Joint(stored),
-    }
-}
-
 /// Returns a membership that needs no change, once it is committed under this leader.
 async fn settled(
     raft: &Raft,
     membership: StoredMembership,
     guard: Guard,
-) -> Result<Changed, ChangeError> {
+) -> Result<StoredMembership, ChangeError> {
     let leads = raft.as_leader().map_err(|forward| ChangeError::NotLeader {
         leader: forward.leader_id,
     })?;
@@ -185,7 +171,7 @@ async fn settled(
         .await
         .map_err(|e| ChangeError::Unknown(e.to_string()))?;
     if committed >= *membership.log_id() {
-        return Ok(shape(membership));
+        return Ok(membership);
     }
     Err(ChangeError::Refused(
         "the last membership is not committed yet".into(),
@@ -197,7 +183,7 @@ async fn failed(
     error: RaftError<C, ClientWriteError<C>>,
     change: &Change,
     guard: Guard,
-) -> Result<Changed, ChangeError> {
+) -> Result<StoredMembership, ChangeError> {
     let error = match error {
         RaftError::APIError(ClientWriteError::LogEntryDiscarded(forward)) => {
             return Err(ChangeError::Unknown(format!(
@@ -211,7 +197,7 @@ async fn failed(
     // joint.
     let now = effective(raft).await?;
     if *now.log_id() > guard.membership && is_half_way(change, now.membership()) {
-        return Ok(Changed::Joint(now));
+        return Ok(now);
     }
     Err(match error {
         ClientWriteError::ForwardToLeader(forward) => ChangeError::NotLeader {

@@ -5,16 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use openraft::EntryPayload;
 use tokio::time::timeout;
 
-use crate::membership::{Change, ChangeError, Changed, Guard, change};
+use crate::membership::{Change, ChangeError, Guard, change};
 use crate::testing::cables::Line;
 use crate::testing::cluster::{Cluster, SOON, id};
 use storage::types::{LogId, MemberName, Membership, StoredMembership};
 
-fn uniform(changed: Changed) -> StoredMembership {
-    match changed {
-        Changed::Uniform(stored) => stored,
-        Changed::Joint(stored) => panic!("still joint: {stored}"),
-    }
+fn is_joint(stored: &StoredMembership) -> bool {
+    stored.get_joint_config().len() != 1
+}
+
+fn uniform(stored: StoredMembership) -> StoredMembership {
+    assert!(!is_joint(&stored), "still joint: {stored}");
+    stored
 }
 
 fn voters(numbers: impl IntoIterator<Item = u64>) -> Change {
@@ -213,7 +215,7 @@ async fn a_lingering_joint_configuration_is_finished_by_the_same_change() {
     };
     let outcome = change(raft, Change::SetVoters(new.clone()), outdated).await;
     assert!(
-        matches!(outcome, Ok(Changed::Joint(_))),
+        outcome.as_ref().is_ok_and(is_joint),
         "it says that it is joint: {outcome:?}"
     );
 
