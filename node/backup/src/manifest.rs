@@ -14,7 +14,6 @@ use super::error::Error;
 use super::layout::{BackupName, part_name};
 use limits::{BACKUP_PART_BYTES, BACKUP_PARTS_MAX};
 use raft::transport::tls::sha256_hex;
-use raft::view::MembershipView;
 use storage::codec::{CodecError, get_stored_membership};
 use storage::identity::Lineage;
 use storage::snapshot::format::FORMAT as SNAPSHOT_FORMAT;
@@ -291,17 +290,25 @@ pub(super) struct Described {
 impl Described {
     pub fn of(header: &Header, is_encrypted: bool) -> Result<Described, CodecError> {
         let stored = get_stored_membership(&mut &header.membership[..])?;
-        let view = MembershipView::new(&stored, true);
+        let view = raft::view::of(&stored, true);
         let members = view.members.into_iter();
         Ok(Described {
             log_id: header.position,
             wall_time_ms: header.meta.wall_time_ms,
             membership: Membership {
-                log_id: view.log_id.map(|(term, index)| Position { term, index }),
-                members: members.map(|(id, name)| Member { id, name }).collect(),
-                voters: view.voters.into_iter().collect(),
-                voters_outgoing: view.voters_outgoing.into_iter().collect(),
-                learners: view.learners.into_iter().collect(),
+                log_id: view.log_id.map(|at| Position {
+                    term: at.term,
+                    index: at.index,
+                }),
+                members: members
+                    .map(|it| Member {
+                        id: it.id,
+                        name: it.name,
+                    })
+                    .collect(),
+                voters: view.voters,
+                voters_outgoing: view.voters_outgoing,
+                learners: view.learners,
             },
             feature_level: header.meta.feature_level,
             state_hash: match is_encrypted {

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use backup::manifest::Creator;
 use raft::consensus::{Consensus, NoSuccessor, RaftMetrics, Role, log_term};
 use raft::transport::peers::Peers;
-use raft::view::MembershipView;
+use raft::view;
 use service::metrics::Metrics;
 use service::request::Error;
 use service::snapshots::Snapshots;
@@ -188,7 +188,6 @@ impl Running {
         let leads = matches!(self.consensus.role(), Role::Leads { .. });
         let of_state = |state: &State| (format!("{:032x}", state.hash()), state.feature_level());
         let (state_hash, feature_level) = self.state.read(of_state);
-        let membership = MembershipView::of(&metrics);
         let last = self.log.last();
         let index = |log_id: &Option<LogId>| log_id.as_ref().map_or(0, |id| id.index());
         let heard = *self.heard_leader.borrow();
@@ -199,7 +198,7 @@ impl Running {
             term: metrics.current_term,
             leader_id: leader.unwrap_or(0),
             leads,
-            membership: Some(membership_message(&membership)),
+            membership: Some(view::effective(&metrics)),
             last_log_index: index(&last),
             last_log_term: last.as_ref().map_or(0, log_term),
             committed_index: index(&metrics.cluster_committed),
@@ -250,24 +249,5 @@ fn rounded_lag(entries: u64) -> u64 {
     match entries <= LAG_ENTRIES_MAX {
         true => 0,
         false => entries.next_power_of_two(),
-    }
-}
-
-/// Converts a configuration to its wire form.
-pub fn membership_message(view: &MembershipView) -> v1::Membership {
-    v1::Membership {
-        log_id: view.log_id.map(|(term, index)| v1::LogId { term, index }),
-        members: view
-            .members
-            .iter()
-            .map(|(id, name)| v1::Member {
-                id: *id,
-                name: name.clone(),
-            })
-            .collect(),
-        voters: view.voters.iter().copied().collect(),
-        voters_outgoing: view.voters_outgoing.iter().copied().collect(),
-        learners: view.learners.iter().copied().collect(),
-        committed: view.committed,
     }
 }

@@ -11,12 +11,13 @@ use openraft::alias::WatchReceiverOf;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::impls::ProgressResponder;
+use taskstore_api::v1;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use super::membership::{self, Change, ChangeError, Guard};
 use super::read;
-use super::view::MembershipView;
+use super::view;
 use storage::log::budget::Budget;
 use storage::machine::Machine;
 use storage::types::{EntryBytes, LogId, MemberName, Outcomes, TypeConfig};
@@ -307,11 +308,11 @@ impl Consensus {
         change: Change,
         expected: Option<(u64, u64)>,
         term: u64,
-    ) -> Result<MembershipView, ChangeError> {
+    ) -> Result<v1::Membership, ChangeError> {
         let membership = expected.map(|(term, index)| LogId::new_term_index(term, index));
         let stored = membership::change(&self.raft, change, Guard { membership, term }).await?;
         let is_uniform = stored.get_joint_config().len() == 1;
-        Ok(MembershipView::new(&stored, is_uniform))
+        Ok(view::of(&stored, is_uniform))
     }
 
     /// Returns the members of the newest configuration that this one knows, without itself.

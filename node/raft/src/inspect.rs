@@ -4,9 +4,10 @@ use std::io;
 
 use openraft::storage::RaftLogReader;
 use openraft::{EntryPayload, StoredMembership as Stored};
+use taskstore_api::v1;
 
 use super::consensus::log_term;
-use super::view::MembershipView;
+use super::view;
 use storage::log::disk::Disk;
 use storage::log::recovery::Recovered;
 use storage::log::{LogHooks, end_process};
@@ -15,22 +16,12 @@ use storage::machine::with_meta;
 use storage::snapshot::SnapshotHandle;
 use storage::types::StoredMembership;
 
-/// The newest configuration on a volume and how far its log goes.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Inspected {
-    /// `committed` is set only if this volume itself shows that the configuration is committed.
-    pub membership: MembershipView,
-    pub term: u64,
-    pub last_log_index: u64,
-    pub last_log_term: u64,
-    pub committed_index: u64,
-}
-
-/// Reads the last configuration from the log, or from the snapshot if the log has none.
+/// Reads how far the log goes, and the last configuration from the log, or from the snapshot if the log has none. It
+/// counts as committed only if this volume itself shows that.
 pub async fn read<D: Disk>(
     recovered: Recovered<D>,
     snapshot: Option<&SnapshotHandle>,
-) -> io::Result<Inspected> {
+) -> io::Result<v1::RaftStatus> {
     let (range, vote, committed) = (recovered.range, recovered.vote, recovered.committed);
     let mut known: Option<StoredMembership> = None;
     if let Some(handle) = snapshot {
@@ -55,16 +46,17 @@ pub async fn read<D: Disk>(
         .map_err(io::Error::other)?;
     let is_committed = |stored: &StoredMembership| *stored.log_id() <= committed;
     let membership = known
-        .map(|stored| MembershipView::new(&stored, is_committed(&stored)))
+        .map(|stored| view::of(&stored, is_committed(&stored)))
         .unwrap_or_default();
     let last_log_term = range.last.as_ref().map_or(0, log_term);
-    Ok(Inspected {
-        membership,
+    Ok(v1::RaftStatus {
+        membership: Some(membership),
         term: vote
             .map_or(0, |vote| vote.leader_id.term)
             .max(last_log_term),
         last_log_index: range.last.map_or(0, |last| last.index()),
         last_log_term,
         committed_index: committed.map_or(0, |committed| committed.index()),
+        ..v1::RaftStatus::default()
     })
 }

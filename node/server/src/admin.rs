@@ -17,7 +17,7 @@ use super::admin_backup;
 use member::Member;
 use member::changes::Changes;
 use member::level::RaiseError;
-use member::running::{HandOverError, Running, membership_message};
+use member::running::{HandOverError, Running};
 use raft::membership::{Change, ChangeError};
 use storage::types::MemberName;
 
@@ -123,7 +123,7 @@ impl Admin for AdminService {
             .await
             .map_err(membership_status)?;
         Ok(Response::new(v1::ChangeMembershipResponse {
-            membership: Some(membership_message(&view)),
+            membership: Some(view),
         }))
     }
 

@@ -9,7 +9,6 @@ use futures::future::join_all;
 use super::request::{MemberFacts, MemberView, Request, Response};
 use super::{Origin, Service};
 use raft::consensus::Role;
-use raft::view::MembershipView;
 
 /// How long a member may take to answer. One that takes longer is shown as silent.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -23,9 +22,9 @@ impl Service {
     /// Returns all members for a client, and this one alone for another member.
     pub(super) async fn members(&self, origin: Origin, deadline: Instant) -> Vec<MemberView> {
         let metrics = self.consensus.metrics();
-        let membership = MembershipView::of(&metrics);
+        let membership = raft::view::effective(&metrics);
         let until = deadline.min(Instant::now() + PATIENCE);
-        let members = membership.members.into_iter();
+        let members = membership.members.into_iter().map(|it| (it.id, it.name));
         let asked = members.filter(|(id, _)| origin == Origin::Client || *id == metrics.id);
         let views = asked.map(async |(id, name)| MemberView {
             said: match id == metrics.id {

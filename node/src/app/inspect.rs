@@ -8,7 +8,6 @@ use std::sync::Arc;
 use taskstore_api::v1;
 
 use super::disk;
-use member::running::membership_message;
 use member::{Inspected, Member, Phase};
 use raft::inspect;
 use storage::identity::{Content, Home, Stamp, Volume};
@@ -88,15 +87,10 @@ async fn read(home: &Home, stamp: &Stamp) -> Result<(v1::RaftStatus, bool), Star
         (Decision::Start { base, .. }, Ok(recovered)) => (recovered, base),
     };
     let from = disk::base_of(&surveyed, base);
-    let report = inspect::read(recovered, from.as_ref()).await?;
-    let is_empty = report.membership.log_id.is_none();
-    let raft = v1::RaftStatus {
-        term: report.term,
-        membership: Some(membership_message(&report.membership)),
-        last_log_index: report.last_log_index,
-        last_log_term: report.last_log_term,
-        committed_index: report.committed_index,
-        ..v1::RaftStatus::default()
-    };
+    let raft = inspect::read(recovered, from.as_ref()).await?;
+    let is_empty = raft
+        .membership
+        .as_ref()
+        .is_none_or(|it| it.log_id.is_none());
     Ok((raft, is_empty))
 }

@@ -11,7 +11,6 @@ use tokio::time::{Instant, sleep};
 use super::{Clock, STEP_MAX, since_1970};
 use crate::request::{Error, Request, Response};
 use raft::transport::peers::Peers;
-use raft::view::MembershipView;
 
 /// Pause between two looks at whether there is something to ask.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -41,7 +40,7 @@ pub(super) async fn run(clock: Clock, peers: Arc<Peers>) {
 /// Returns the system clock of each voter, or `None` for one that does not say it.
 async fn ask(clock: &Clock, peers: &Peers) -> Vec<Option<Duration>> {
     let metrics = clock.consensus.metrics();
-    let membership = MembershipView::of(&metrics);
+    let membership = raft::view::effective(&metrics);
     let request = postcard::to_stdvec(&Request::TellTime);
     let request = Bytes::from(request.expect("a request of plain values always encodes"));
     let until = Instant::now() + PATIENCE;
