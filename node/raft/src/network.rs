@@ -7,6 +7,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use openraft::alias::SnapshotOf;
 use openraft::base::{BoxFuture, BoxStream};
@@ -26,7 +27,7 @@ use tokio::time::Instant;
 use super::transport::append::outcome_in;
 use super::transport::append_stream;
 use super::transport::dial::DialError;
-use super::transport::frame::{FrameError, Tag, decode_whole, encode};
+use super::transport::frame::{FrameError, Tag, decode_whole, encoded};
 use super::transport::mux::CallError;
 use super::transport::peers::{Peer, Peers};
 use super::transport::snapshot::{SendError, SnapshotSource};
@@ -99,13 +100,12 @@ impl<S: SnapshotSource> Network<S> {
         ask: &A,
         ttl: Duration,
     ) -> Result<B, RPCError<C>> {
-        let mut body = bytes::BytesMut::new();
-        encode(tag, ask, &mut body).map_err(network)?;
+        let body = encoded(tag, ask).map_err(network)?;
         let deadline = Instant::now() + ttl;
         match self
             .peer
             .control
-            .call(tag, bytes::Bytes::new(), body.freeze(), deadline)
+            .call(tag, Bytes::new(), body, deadline)
             .await
         {
             Ok(answer) => decode_whole(tag, answer).map_err(network),

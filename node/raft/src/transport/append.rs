@@ -44,18 +44,17 @@ fn entry_bytes(entry: &Entry) -> usize {
 
 fn put_entry(entry: &Entry, buffer: &mut BytesMut) -> Result<(), FrameError> {
     let membership;
-    let content: &[u8] = match &entry.payload {
-        EntryPayload::Blank => &[],
-        EntryPayload::Normal(data) => &data.0,
+    let (kind, content): (_, &[u8]) = match &entry.payload {
+        EntryPayload::Blank => (EntryKind::Blank, &[]),
+        EntryPayload::Normal(data) => (EntryKind::Normal, &data.0),
         EntryPayload::Membership(m) => {
-            membership =
-                postcard::to_stdvec(&Membership::from(m)).map_err(|e| malformed(e.to_string()))?;
-            &membership
+            membership = postcard::to_stdvec(&Membership::from(m)).map_err(malformed)?;
+            (EntryKind::Membership, &membership)
         }
     };
     let head = EntryHead {
         log_id: (&entry.log_id).into(),
-        kind: EntryKind::of(&entry.payload),
+        kind,
         bytes: length(content.len())?,
     };
     encode(Tag::Append, &head, buffer)?;
@@ -102,11 +101,7 @@ fn read_entry(body: &mut Bytes) -> Result<Entry, FrameError> {
         EntryKind::Normal => EntryPayload::Normal(EntryBytes(content)),
         EntryKind::Membership => {
             let membership: Membership = decode_whole(Tag::Append, content)?;
-            EntryPayload::Membership(
-                membership
-                    .try_into()
-                    .map_err(|e| malformed(format!("{e}")))?,
-            )
+            EntryPayload::Membership(membership.try_into().map_err(malformed)?)
         }
     };
     Ok(Entry {
@@ -137,11 +132,8 @@ fn length(count: usize) -> Result<u32, FrameError> {
     u32::try_from(count).map_err(|_| malformed(format!("{count} do not fit")))
 }
 
-fn malformed(reason: String) -> FrameError {
-    FrameError::Malformed {
-        tag: Tag::Append,
-        reason,
-    }
+fn malformed(reason: impl ToString) -> FrameError {
+    Tag::Append.malformed(reason)
 }
 
 /// Returns the last log id that matches if the request succeeds: that of its last entry, or of the entry

@@ -14,8 +14,9 @@ const READ_BYTES: usize = 64 << 10;
 /// The read buffer is replaced once it has less room than this.
 const CHUNK_LEFT_BYTES: usize = 1 << 10;
 
-/// The kind of a frame. New kinds get new numbers, and existing numbers never change.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The kind of a frame. New kinds get new numbers, and existing numbers never change. `Enumeration` finds the kind of a
+/// number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
 #[repr(u8)]
 pub enum Tag {
     Hello = 1,
@@ -49,33 +50,14 @@ pub enum Tag {
 }
 
 impl Tag {
-    fn parse(byte: u8) -> Option<Tag> {
-        const ALL: [Tag; 23] = [
-            Tag::Hello,
-            Tag::Welcome,
-            Tag::Refuse,
-            Tag::Ping,
-            Tag::Pong,
-            Tag::Heartbeat,
-            Tag::PreVote,
-            Tag::Vote,
-            Tag::TransferLeader,
-            Tag::Forward,
-            Tag::Answer,
-            Tag::NotTaken,
-            Tag::Cancel,
-            Tag::Append,
-            Tag::AppendAnswer,
-            Tag::CommitWanted,
-            Tag::SnapshotBegin,
-            Tag::SnapshotAt,
-            Tag::SnapshotChunk,
-            Tag::SnapshotEnd,
-            Tag::SnapshotBusy,
-            Tag::SnapshotDone,
-            Tag::SnapshotFailed,
-        ];
-        ALL.into_iter().find(|tag| *tag as u8 == byte)
+    fn parse(byte: u8) -> Result<Tag, FrameError> {
+        Tag::try_from(i32::from(byte)).map_err(|_| FrameError::UnknownTag(byte))
+    }
+
+    /// Returns the error for a frame of this kind that cannot be read.
+    pub fn malformed(self, reason: impl ToString) -> FrameError {
+        let reason = reason.to_string();
+        FrameError::Malformed { tag: self, reason }
     }
 }
 
@@ -168,10 +150,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 bytes_max: self.bytes_max,
             });
         }
-        if let Some(tag) = self.buffer.get(PREFIX_BYTES)
-            && Tag::parse(*tag).is_none()
-        {
-            return Err(FrameError::UnknownTag(*tag));
+        if let Some(tag) = self.buffer.get(PREFIX_BYTES) {
+            Tag::parse(*tag)?;
         }
         let whole = PREFIX_BYTES + bytes;
         if self.buffer.len() < whole {
@@ -179,7 +159,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
         let mut body = self.buffer.split_to(whole).freeze();
         body.advance(PREFIX_BYTES);
-        let tag = Tag::parse(body.get_u8()).expect("checked above");
+        let tag = Tag::parse(body.get_u8())?;
         Ok(Taken::Frame(Frame { tag, body }))
     }
 }
@@ -192,14 +172,8 @@ enum Taken {
 pub struct FrameWriter<W> {
     io: W,
     buffer: BytesMut,
-    flush: Flush,
+    is_flush_due: bool,
     bytes_max: usize,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Flush {
-    Done,
-    Due,
 }
 
 impl<W: AsyncWrite + Unpin> FrameWriter<W> {
@@ -207,7 +181,7 @@ impl<W: AsyncWrite + Unpin> FrameWriter<W> {
         FrameWriter {
             io,
             buffer: BytesMut::new(),
-            flush: Flush::Done,
+            is_flush_due: false,
             bytes_max,
         }
     }
@@ -248,26 +222,49 @@ impl<W: AsyncWrite + Unpin> FrameWriter<W> {
         self.push_with(tag, |buffer| encode(tag, body, buffer))
     }
 
+    /// Queues one frame of a multiplexed call: its number, then `head` and `body`.
+    pub fn push_call(
+        &mut self,
+        tag: Tag,
+        number: u64,
+        head: &[u8],
+        body: &[u8],
+    ) -> Result<(), FrameError> {
+        self.push_with(tag, |buffer| {
+            buffer.reserve(8 + head.len() + body.len());
+            buffer.put_u64(number);
+            buffer.put_slice(head);
+            buffer.put_slice(body);
+            Ok(())
+        })
+    }
+
+    /// Queues one frame, and writes all that is queued.
+    pub async fn send(&mut self, tag: Tag, body: &impl Serialize) -> Result<(), FrameError> {
+        self.push(tag, body)?;
+        Ok(self.drive().await?)
+    }
+
     /// Returns the bytes that are queued and not yet handed to the socket.
     pub fn queued_bytes(&self) -> usize {
         self.buffer.len()
     }
 
     pub fn has_work(&self) -> bool {
-        !self.buffer.is_empty() || self.flush == Flush::Due
+        !self.buffer.is_empty() || self.is_flush_due
     }
 
     /// Writes and flushes what is queued.
     pub async fn drive(&mut self) -> io::Result<()> {
         while !self.buffer.is_empty() {
-            self.flush = Flush::Due;
+            self.is_flush_due = true;
             if self.io.write_buf(&mut self.buffer).await? == 0 {
                 return Err(io::ErrorKind::WriteZero.into());
             }
         }
-        if self.flush == Flush::Due {
+        if self.is_flush_due {
             self.io.flush().await?;
-            self.flush = Flush::Done;
+            self.is_flush_due = false;
         }
         Ok(())
     }
@@ -275,20 +272,20 @@ impl<W: AsyncWrite + Unpin> FrameWriter<W> {
 
 /// Appends `value` to `buffer`, encoded with postcard.
 pub fn encode(tag: Tag, value: &impl Serialize, buffer: &mut BytesMut) -> Result<(), FrameError> {
-    postcard::to_io(value, buffer.writer())
-        .map(|_| ())
-        .map_err(|e| FrameError::Malformed {
-            tag,
-            reason: e.to_string(),
-        })
+    let encoded = postcard::to_io(value, buffer.writer());
+    encoded.map(drop).map_err(|error| tag.malformed(error))
+}
+
+/// Returns `value`, encoded with postcard.
+pub fn encoded(tag: Tag, value: &impl Serialize) -> Result<Bytes, FrameError> {
+    let mut buffer = BytesMut::new();
+    encode(tag, value, &mut buffer)?;
+    Ok(buffer.freeze())
 }
 
 /// Reads one value from the front of `body` and leaves the rest.
 pub fn decode<T: serde::de::DeserializeOwned>(tag: Tag, body: &mut Bytes) -> Result<T, FrameError> {
-    let (value, rest) = postcard::take_from_bytes(body).map_err(|e| FrameError::Malformed {
-        tag,
-        reason: e.to_string(),
-    })?;
+    let (value, rest) = postcard::take_from_bytes(body).map_err(|e| tag.malformed(e))?;
     let taken = body.len() - rest.len();
     body.advance(taken);
     Ok(value)
@@ -303,10 +300,7 @@ pub fn decode_whole<T: serde::de::DeserializeOwned>(
     if body.is_empty() {
         return Ok(value);
     }
-    Err(FrameError::Malformed {
-        tag,
-        reason: format!("{} bytes too many", body.len()),
-    })
+    Err(tag.malformed(format!("{} bytes too many", body.len())))
 }
 
 #[cfg(test)]

@@ -44,8 +44,7 @@ pub async fn dial(conn: &mut Conn, me: &Me, to: u64, lane: Lane) -> Result<(), H
         to,
         lane,
     };
-    conn.writer.push(Tag::Hello, &hello)?;
-    conn.writer.drive().await.map_err(FrameError::from)?;
+    conn.writer.send(Tag::Hello, &hello).await?;
     let frame = conn.reader.expect().await?;
     match frame.tag {
         Tag::Welcome => {
@@ -109,8 +108,7 @@ pub async fn accept(
                 incarnation: me.incarnation,
                 from: me.member_id,
             };
-            conn.writer.push(Tag::Welcome, &welcome)?;
-            conn.writer.drive().await.map_err(FrameError::from)?;
+            conn.writer.send(Tag::Welcome, &welcome).await?;
             conn.reader.set_bytes_max(FRAME_BYTES_MAX);
             conn.version = version;
             Ok(Caller {
@@ -120,16 +118,10 @@ pub async fn accept(
             })
         }
         Err(refuse) => {
-            send_refuse(conn, &refuse).await?;
+            conn.writer.send(Tag::Refuse, &refuse).await?;
             Err(HandshakeError::RefusedPeer(refuse))
         }
     }
-}
-
-pub async fn send_refuse(conn: &mut Conn, refuse: &Refuse) -> Result<(), FrameError> {
-    conn.writer.push(Tag::Refuse, refuse)?;
-    conn.writer.drive().await?;
-    Ok(())
 }
 
 /// The certificate chain that TLS has verified, leaf first.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
-use bytes::{Buf, BufMut, Bytes};
+use bytes::{Buf, Bytes};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -288,7 +288,7 @@ impl Task {
         let keep_alive = self.link.options.keep_alive;
         let mut ping_at = Instant::now() + keep_alive;
         for call in std::mem::take(&mut self.waiting) {
-            talk.send(call)?;
+            talk.send(call);
         }
         loop {
             let room = talk.conn.writer.queued_bytes() < QUEUED_BYTES_MAX;
@@ -303,13 +303,13 @@ impl Task {
                 }
                 call = self.calls.recv(), if room => {
                     let Some(call) = call else { return Ok(Ended::NoCallers) };
-                    talk.send(call)?;
+                    talk.send(call);
                     // Calls that are made at the same moment leave in the same write.
                     yield_now().await;
                     while talk.conn.writer.queued_bytes() < QUEUED_BYTES_MAX
                         && let Ok(call) = self.calls.try_recv()
                     {
-                        talk.send(call)?;
+                        talk.send(call);
                     }
                 }
                 Some(number) = self.cancels.recv() => talk.cancel(number)?,
@@ -335,9 +335,9 @@ struct Talk {
 }
 
 impl Talk {
-    fn send(&mut self, call: Call) -> Result<(), FrameError> {
+    fn send(&mut self, call: Call) {
         if call.answer.is_closed() {
-            return Ok(());
+            return;
         }
         // From here on the peer may see the call.
         if call
@@ -345,25 +345,13 @@ impl Talk {
             .compare_exchange(WAITING, SENT, Ordering::AcqRel, Ordering::Acquire)
             .is_err()
         {
-            return Ok(());
+            return;
         }
-        let pushed = self.conn.writer.push_with(call.tag, |buffer| {
-            buffer.reserve(8 + call.head.len() + call.body.len());
-            buffer.put_u64(call.number);
-            buffer.put_slice(&call.head);
-            buffer.put_slice(&call.body);
-            Ok(())
-        });
-        match pushed {
-            Ok(()) => {
-                self.unanswered.insert(call.number, call.answer);
-                Ok(())
-            }
+        let writer = &mut self.conn.writer;
+        match writer.push_call(call.tag, call.number, &call.head, &call.body) {
+            Ok(()) => drop(self.unanswered.insert(call.number, call.answer)),
             // Only this call fails, because it is too long. The connection is fine.
-            Err(error) => {
-                call.fail(CallError::NotSent(error.to_string()));
-                Ok(())
-            }
+            Err(error) => call.fail(CallError::NotSent(error.to_string())),
         }
     }
 
@@ -371,10 +359,7 @@ impl Talk {
         if self.unanswered.remove(&number).is_none() {
             return Ok(());
         }
-        self.conn.writer.push_with(Tag::Cancel, |buffer| {
-            buffer.put_u64(number);
-            Ok(())
-        })
+        self.conn.writer.push_call(Tag::Cancel, number, &[], &[])
     }
 
     fn ping(&mut self) -> Result<(), FrameError> {
@@ -410,10 +395,7 @@ impl Talk {
 /// Splits the call's number off the front of a body.
 pub(super) fn take_number(tag: Tag, mut body: Bytes) -> Result<(u64, Bytes), FrameError> {
     if body.len() < 8 {
-        return Err(FrameError::Malformed {
-            tag,
-            reason: "no room for a call's number".into(),
-        });
+        return Err(tag.malformed("no room for a call's number"));
     }
     let number = body.get_u64();
     Ok((number, body))

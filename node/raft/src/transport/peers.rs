@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use tokio::sync::{broadcast, watch};
 use tokio::time::Instant;
 
@@ -244,19 +244,15 @@ impl Peers {
     ) -> Result<Bytes, ForwardError> {
         let _forwarding = Forwarding::count(&self.forwards);
         let deadline_ms = u64::try_from(remaining(deadline).as_millis()).unwrap_or(u64::MAX);
-        let mut head = BytesMut::new();
-        frame::encode(
-            Tag::Forward,
-            &ForwardHead {
-                deadline_ms,
-                hop: 1,
-            },
-            &mut head,
-        )
-        .map_err(|e| CallError::NotSent(e.to_string()))?;
+        let head = ForwardHead {
+            deadline_ms,
+            hop: 1,
+        };
+        let head =
+            frame::encoded(Tag::Forward, &head).map_err(|e| CallError::NotSent(e.to_string()))?;
         self.peer(to, name)
             .forward
-            .call(Tag::Forward, head.freeze(), request, deadline)
+            .call(Tag::Forward, head, request, deadline)
             .await
     }
 

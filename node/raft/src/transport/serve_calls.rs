@@ -5,14 +5,14 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use tokio::task::{AbortHandle, JoinError, JoinSet, yield_now};
 use tokio::time::{Instant, sleep_until};
 
 use super::Conn;
 use super::append::{last_of, outcome_out};
-use super::frame::{Frame, FrameError, Tag, decode, decode_whole, encode};
+use super::frame::{Frame, FrameError, Tag, decode, decode_whole, encoded};
 use super::mux::take_number;
 use super::peers::Peers;
 use super::server::{Forwarded, RaftDoor};
@@ -43,7 +43,6 @@ async fn control<R: RaftDoor>(
     tag: Tag,
     body: Bytes,
 ) -> Result<Bytes, FrameError> {
-    let mut answer = BytesMut::new();
     match tag {
         Tag::Heartbeat => {
             let beat: Heartbeat = decode_whole(tag, body)?;
@@ -66,42 +65,24 @@ async fn control<R: RaftDoor>(
                 peers.note_led_by(from);
             }
             let outcome = outcome_out(appended, prev, last);
-            encode(
-                tag,
-                &HeartbeatAnswer {
-                    outcome,
-                    facts: raft.facts(),
-                },
-                &mut answer,
-            )?;
+            let facts = raft.facts();
+            encoded(tag, &HeartbeatAnswer { outcome, facts })
         }
         Tag::Vote => {
             let ask: VoteAsk = decode_whole(tag, body)?;
-            encode(
-                tag,
-                &VoteAnswer::from(&raft.vote(ask.into()).await?),
-                &mut answer,
-            )?;
+            encoded(tag, &VoteAnswer::from(&raft.vote(ask.into()).await?))
         }
         Tag::PreVote => {
             let ask: VoteAsk = decode_whole(tag, body)?;
-            encode(
-                tag,
-                &VoteAnswer::from(&raft.pre_vote(ask.into()).await?),
-                &mut answer,
-            )?;
+            encoded(tag, &VoteAnswer::from(&raft.pre_vote(ask.into()).await?))
         }
         Tag::TransferLeader => {
             let ask: TransferAsk = decode_whole(tag, body)?;
-            encode(
-                tag,
-                &TransferAnswer::from(&raft.transfer_leader(ask.into()).await?),
-                &mut answer,
-            )?;
+            let answer = raft.transfer_leader(ask.into()).await?;
+            encoded(tag, &TransferAnswer::from(&answer))
         }
-        other => return Err(FrameError::Unexpected(other)),
+        other => Err(FrameError::Unexpected(other)),
     }
-    Ok(answer.freeze())
 }
 
 pub(super) async fn serve_forward<F: Forwarded>(
@@ -116,10 +97,7 @@ pub(super) async fn serve_forward<F: Forwarded>(
         }
         let head: ForwardHead = decode(tag, &mut body)?;
         if head.hop != 1 {
-            return Err(FrameError::Malformed {
-                tag,
-                reason: format!("hop {}", head.hop),
-            });
+            return Err(tag.malformed(format!("hop {}", head.hop)));
         }
         let deadline =
             Instant::now() + Duration::from_millis(head.deadline_ms.min(DEADLINE_MS_MAX));
@@ -202,11 +180,8 @@ impl Running {
             return Ok(());
         }
         if self.tasks.len() >= calls_max {
-            return conn.writer.push_with(Tag::NotTaken, |buffer| {
-                buffer.put_u64(number);
-                buffer.put_slice(b"too many calls are running for this member");
-                Ok(())
-            });
+            let reason = b"too many calls are running for this member";
+            return conn.writer.push_call(Tag::NotTaken, number, &[], reason);
         }
         let work = begin(frame.tag, body)?;
         let task = self.tasks.spawn(async move { (number, work.await) });
@@ -222,15 +197,7 @@ impl Running {
         match done {
             // A call can be cancelled when its answer is already there.
             Ok((number, _)) if self.by_number.remove(&number).is_none() => Ok(()),
-            Ok((number, body)) => {
-                let body = body?;
-                conn.writer.push_with(Tag::Answer, |buffer| {
-                    buffer.reserve(8 + body.len());
-                    buffer.put_u64(number);
-                    buffer.put_slice(&body);
-                    Ok(())
-                })
-            }
+            Ok((number, body)) => conn.writer.push_call(Tag::Answer, number, &[], &body?),
             Err(ended) if ended.is_cancelled() => Ok(()),
             // The caller cannot know what was done. Losing the connection tells it so.
             Err(ended) => Err(std::io::Error::other(ended).into()),

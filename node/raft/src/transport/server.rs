@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
-use super::frame::FrameError;
+use super::frame::{FrameError, Tag};
 use super::handshake::{self, Caller};
 use super::inbox::{SnapshotSink, Turn};
 use super::peers::Peers;
@@ -193,7 +193,7 @@ impl<R: RaftDoor, F: Forwarded> Shared<R, F> {
                 cause: RefuseCause::Busy,
                 reason,
             };
-            handshake::send_refuse(&mut conn, &refuse).await?;
+            conn.writer.send(Tag::Refuse, &refuse).await?;
             return Err(handshake::HandshakeError::RefusedPeer(refuse));
         }
         let caller = handshake::accept(&mut conn, presented, peers.me()).await?;

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{BufMut, BytesMut};
+use bytes::BufMut;
 use openraft::alias::SnapshotMetaOf;
 use tokio::time::timeout;
 
@@ -17,7 +17,7 @@ use super::peers::{Peer, Peers};
 use super::server::RaftDoor;
 use super::wire::{self, Lane, SnapshotAt, SnapshotBegin, SnapshotDone, SnapshotFailed};
 use limits::SNAPSHOT_CHUNK_BYTES;
-use storage::types::{TypeConfig, Vote};
+use storage::types::{StoredMembership, TypeConfig, Vote};
 
 /// How often a receiver that is still installing tells the sender so.
 const BUSY_EVERY: Duration = Duration::from_secs(1);
@@ -184,12 +184,11 @@ pub(super) async fn receive<R: RaftDoor>(
         }
         let begin: SnapshotBegin = decode_whole(frame.tag, frame.body)?;
         match take_one(conn, ours, turn, idle, begin).await {
-            Ok(vote) => conn.writer.push(
-                Tag::SnapshotDone,
-                &SnapshotDone {
-                    vote: (&vote).into(),
-                },
-            )?,
+            Ok(vote) => {
+                let vote = (&vote).into();
+                conn.writer
+                    .push(Tag::SnapshotDone, &SnapshotDone { vote })?
+            }
             Err(NotTaken::Connection(error)) => return Err(error),
             Err(NotTaken::Here(reason)) => {
                 tracing::warn!(%reason, "snapshot not taken");
@@ -224,11 +223,13 @@ async fn take_one<R: RaftDoor>(
     idle: Duration,
     begin: SnapshotBegin,
 ) -> Result<Vote, NotTaken> {
-    let last_membership =
-        wire::stored_membership(begin.membership_log_id, begin.membership).map_err(here)?;
+    let membership = begin.membership.try_into().map_err(here)?;
     let meta = SnapshotMeta {
         last_log_id: wire::log_id_in(begin.last),
-        last_membership,
+        last_membership: StoredMembership::new(
+            wire::log_id_in(begin.membership_log_id),
+            membership,
+        ),
     };
     let arriving = Arriving::begin(raft.sink(), turn, begin.id, begin.bytes)
         .await
@@ -252,13 +253,10 @@ async fn take_chunks<K: SnapshotSink>(
     idle: Duration,
 ) -> Result<Arriving<K>, NotTaken> {
     loop {
-        conn.writer.push(
-            Tag::SnapshotAt,
-            &SnapshotAt {
-                offset: arriving.received(),
-            },
-        )?;
-        conn.writer.drive().await.map_err(FrameError::from)?;
+        let at = SnapshotAt {
+            offset: arriving.received(),
+        };
+        conn.writer.send(Tag::SnapshotAt, &at).await?;
         let mut frame = next_within(conn, idle).await?.ok_or(FrameError::Half)?;
         match frame.tag {
             Tag::SnapshotEnd => return Ok(arriving),
@@ -285,10 +283,7 @@ async fn say_busy_until<T>(
     loop {
         tokio::select! {
             outcome = &mut work => return Ok(outcome),
-            () = tokio::time::sleep(BUSY_EVERY) => {
-                conn.writer.push_with(Tag::SnapshotBusy, |_: &mut BytesMut| Ok(()))?;
-                conn.writer.drive().await?;
-            }
+            () = tokio::time::sleep(BUSY_EVERY) => conn.writer.send(Tag::SnapshotBusy, &()).await?,
         }
     }
 }

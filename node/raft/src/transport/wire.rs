@@ -6,13 +6,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use openraft::EntryPayload;
 use openraft::raft::{TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse};
 use openraft::vote::RaftLeaderId;
 use openraft::vote::leader_id_std::LeaderId;
 use serde::{Deserialize, Serialize};
 
-use storage::types::{self, MemberName, StoredMembership, TypeConfig};
+use storage::types::{self, MemberName, TypeConfig};
 
 pub const VERSION_MIN: u16 = 1;
 pub const VERSION_MAX: u16 = 2;
@@ -311,26 +310,6 @@ impl TryFrom<Membership> for types::Membership {
             .map(|(id, name)| (id, MemberName(name)))
             .collect();
         types::Membership::new(configs, members).map_err(|e| Impossible(e.to_string()))
-    }
-}
-
-pub fn stored_membership(
-    log_id: Option<LogId>,
-    membership: Membership,
-) -> Result<StoredMembership, Impossible> {
-    Ok(StoredMembership::new(
-        log_id_in(log_id),
-        membership.try_into()?,
-    ))
-}
-
-impl EntryKind {
-    pub fn of(payload: &EntryPayload<types::EntryBytes, u64, MemberName>) -> EntryKind {
-        match payload {
-            EntryPayload::Blank => EntryKind::Blank,
-            EntryPayload::Normal(_) => EntryKind::Normal,
-            EntryPayload::Membership(_) => EntryKind::Membership,
-        }
     }
 }
 
