@@ -268,11 +268,10 @@ impl<S: SnapshotSource> NetSnapshot<C> for Network<S> {
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
-        let chunk_timeout = self.peers.options().chunk_timeout;
         let last = snapshot.meta.last_log_id.map_or(0, |last| last.index);
         let _sending = self.peers.lagging().sending(self.target, last);
         let source = Arc::new(snapshot.snapshot);
-        let sending = snapshot::send_to(&self.peer, &vote, &snapshot.meta, source, chunk_timeout);
+        let sending = snapshot::send(&self.peer.link, &vote, &snapshot.meta, source);
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             sent = sending => match sent {

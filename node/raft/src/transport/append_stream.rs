@@ -18,7 +18,7 @@ use super::append::put_append;
 use super::dial::DialError;
 use super::frame::{Frame, FrameError, Tag, decode_whole};
 use super::peers::{Leased, Peer};
-use super::wire::{AppendAnswer, AppendOutcome, Lane};
+use super::wire::{AppendAnswer, AppendOutcome};
 use super::{COMMIT_WANTED_FOR, Options};
 use limits::APPENDS_IN_FLIGHT_MAX;
 use storage::types::TypeConfig;
@@ -60,7 +60,7 @@ pub(crate) async fn open<I>(
     options: &Options,
     input: I,
 ) -> Result<AppendStream<I>, DialError> {
-    let mut lease = peer.append.lease(&peer.link, Lane::Append).await?;
+    let mut lease = peer.append.lease(&peer.link).await?;
     let session = lease.conn().map_or(0, |conn| {
         conn.session += 1;
         conn.session
@@ -76,7 +76,7 @@ pub(crate) async fn open<I>(
         timeout,
         dead_at: Instant::now(),
         matched: None,
-        purged: peer.link.lagging.watch_purged(),
+        purged: peer.link.local.lagging.watch_purged(),
     })
 }
 

@@ -2,16 +2,16 @@
 //! hands.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use super::handshake::{self, HandshakeError};
-use super::peers::Link;
+use super::peers::{Local, Peers};
 use super::tls::{self, TlsError};
 use super::wire::Lane;
-use super::{Conn, prepare};
+use super::{Conn, lock, prepare};
 use storage::types::MemberName;
 
 #[derive(Debug, thiserror::Error)]
@@ -32,16 +32,55 @@ pub enum DialError {
     Name(#[from] TlsError),
 }
 
-pub async fn dial(link: &Link, lane: Lane) -> Result<Conn, DialError> {
-    let Link {
-        me,
-        tls,
-        options,
-        addresses,
-        to,
-        name,
-        ..
-    } = link;
+/// Everything that is needed to connect to one member.
+#[derive(Clone)]
+pub(crate) struct Link {
+    pub(super) local: Arc<Local>,
+    pub to: u64,
+    pub name: MemberName,
+    /// The last failure that was logged, so that a peer that stays away does not fill the log.
+    said: Arc<Mutex<String>>,
+}
+
+impl Link {
+    pub fn new(peers: &Peers, to: u64, name: &MemberName) -> Link {
+        Link {
+            local: Arc::clone(&peers.local),
+            to,
+            name: name.clone(),
+            said: Arc::default(),
+        }
+    }
+
+    /// Opens a connection, and logs why that failed.
+    pub async fn dial(&self, lane: Lane) -> Result<Conn, DialError> {
+        let conn = dial(self, lane)
+            .await
+            .inspect_err(|error| self.report(error))?;
+        lock(&self.said).clear();
+        Ok(conn)
+    }
+
+    fn report(&self, error: &DialError) {
+        let text = error.to_string();
+        let mut said = lock(&self.said);
+        if *said == text {
+            return;
+        }
+        match error {
+            DialError::Handshake {
+                source: HandshakeError::RefusedByPeer(_) | HandshakeError::RefusedPeer(_),
+                ..
+            } => tracing::warn!(peer = self.to, %error, "handshake refused"),
+            _ => tracing::info!(peer = self.to, %error, "peer not reached"),
+        }
+        *said = text;
+    }
+}
+
+async fn dial(link: &Link, lane: Lane) -> Result<Conn, DialError> {
+    let (local, to, name) = (&*link.local, link.to, &link.name);
+    let (me, options, addresses) = (&local.me, &local.options, &local.addresses);
     let io = |source: io::Error| match source.kind() {
         io::ErrorKind::ConnectionRefused => DialError::ConnectionRefused { name: name.clone() },
         _ => DialError::Io {
@@ -50,22 +89,22 @@ pub async fn dial(link: &Link, lane: Lane) -> Result<Conn, DialError> {
         },
     };
     let attempt = async {
-        let server_name = tls::server_name(&tls::member_name(&me.cluster_id, *to))?;
-        let tcp = addresses.connect(*to, name).await.map_err(io)?;
+        let server_name = tls::server_name(&tls::member_name(&me.cluster_id, to))?;
+        let tcp = addresses.connect(to, name).await.map_err(io)?;
         prepare(&tcp, options).map_err(io)?;
         let at = tcp.peer_addr().map_err(io)?;
-        let stream = TlsConnector::from(Arc::clone(&tls.current().client))
+        let stream = TlsConnector::from(Arc::clone(&local.tls.current().client))
             .connect(server_name, tcp)
             .await
             .map_err(io)?;
         let mut conn = Conn::new(stream.into());
-        handshake::dial(&mut conn, me, *to, lane)
+        handshake::dial(&mut conn, me, to, lane)
             .await
             .map_err(|source| DialError::Handshake {
                 name: name.clone(),
                 source,
             })?;
-        addresses.note_met(*to, at);
+        addresses.note_met(to, at);
         Ok(conn)
     };
     timeout(options.connect_timeout, attempt)

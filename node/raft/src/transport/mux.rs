@@ -14,9 +14,9 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use super::dial::DialError;
+use super::dial::{DialError, Link};
 use super::frame::{Frame, FrameError, Tag};
-use super::peers::Link;
+use super::peers::PeerEvent;
 use super::wire::Lane;
 use super::{Conn, pauses};
 
@@ -37,15 +37,6 @@ pub enum CallError {
     /// The peer may have seen the call.
     #[error("no answer: {0}")]
     Unknown(String),
-}
-
-/// What happens to waiting calls when the peer cannot be reached.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Unreachable {
-    /// The calls wait for the next attempt, up to their deadline.
-    Wait,
-    /// The calls fail, so that the caller can look for another leader.
-    Fail,
 }
 
 pub struct Mux {
@@ -95,17 +86,15 @@ impl Drop for CancelOnDrop<'_> {
 
 impl Mux {
     /// Starts the task that owns the connection. `calls_max` bounds the calls that wait to be sent.
-    pub(super) fn start(link: Link, lane: Lane, unreachable: Unreachable, calls_max: usize) -> Mux {
+    pub(super) fn start(link: Link, lane: Lane, calls_max: usize) -> Mux {
         let (calls, calls_rx) = mpsc::channel(calls_max);
         let (cancels, cancels_rx) = mpsc::unbounded_channel();
         let task = Task {
             link,
             lane,
-            unreachable,
             calls: calls_rx,
             cancels: cancels_rx,
             waiting: VecDeque::new(),
-            met: Met::Never,
         };
         tokio::spawn(task.run());
         Mux {
@@ -172,35 +161,25 @@ impl Mux {
 struct Task {
     link: Link,
     lane: Lane,
-    unreachable: Unreachable,
     calls: mpsc::Receiver<Call>,
     cancels: mpsc::UnboundedReceiver<u64>,
     waiting: VecDeque<Call>,
-    met: Met,
-}
-
-/// Whether the peer was reached since it was last reported down. Only then does a refused connection report
-/// it again.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Met {
-    Never,
-    Before,
 }
 
 impl Task {
     async fn run(mut self) {
-        let mut pause = pauses(&self.link.options);
+        let mut pause = pauses(&self.link.local.options);
         let mut not_before = Instant::now();
         let mut idle_until = (self.lane == Lane::Control).then_some(not_before);
-        loop {
-            if !self.has_reason_to_dial(idle_until).await {
-                return;
-            }
+        // Whether the peer was reached since it was last reported down. Only then does a refused connection report
+        // it again.
+        let mut was_met = false;
+        while self.has_reason_to_dial(idle_until).await {
             sleep_until(not_before).await;
             match self.link.dial(self.lane).await {
                 Ok(conn) => {
                     let since = Instant::now();
-                    self.met = Met::Before;
+                    was_met = true;
                     if self.converse(conn).await == Ended::NoCallers {
                         return;
                     }
@@ -208,16 +187,15 @@ impl Task {
                     if since.elapsed() < SHORT_LIVED {
                         not_before += pause.next().unwrap_or_default();
                     } else {
-                        pause = pauses(&self.link.options);
+                        pause = pauses(&self.link.local.options);
                     }
                     idle_until = idle_until.map(|_| not_before);
                 }
                 Err(error) => {
-                    self.link.report(&error);
                     let is_down = matches!(error, DialError::ConnectionRefused { .. });
-                    if is_down && self.met == Met::Before {
-                        self.link.tell_down();
-                        self.met = Met::Never;
+                    if is_down && was_met {
+                        self.link.local.tell(PeerEvent::PeerDown(self.link.to));
+                        was_met = false;
                     }
                     not_before = Instant::now() + pause.next().unwrap_or_default();
                     idle_until = idle_until.map(|_| Instant::now() + IDLE_PAUSE);
@@ -252,9 +230,11 @@ impl Task {
         while let Ok(call) = self.calls.try_recv() {
             self.waiting.push_back(call);
         }
-        match self.unreachable {
-            Unreachable::Wait => self.waiting.retain(|call| !call.is_abandoned()),
-            Unreachable::Fail => {
+        match self.lane {
+            // Raft's calls wait for the next attempt, up to their deadline.
+            Lane::Control => self.waiting.retain(|call| !call.is_abandoned()),
+            // Forwarded calls fail, so that the caller can look for another leader.
+            _ => {
                 for call in self.waiting.drain(..) {
                     call.fail(CallError::NotSent(reason.to_owned()));
                 }
@@ -285,7 +265,7 @@ impl Task {
     }
 
     async fn talk(&mut self, talk: &mut Talk) -> Result<Ended, FrameError> {
-        let keep_alive = self.link.options.keep_alive;
+        let keep_alive = self.link.local.options.keep_alive;
         let mut ping_at = Instant::now() + keep_alive;
         for call in std::mem::take(&mut self.waiting) {
             talk.send(call);
@@ -399,9 +379,4 @@ pub(super) fn take_number(tag: Tag, mut body: Bytes) -> Result<(u64, Bytes), Fra
     }
     let number = body.get_u64();
     Ok((number, body))
-}
-
-/// Returns the time left until `deadline`. The peer counts it down on its own clock.
-pub(super) fn remaining(deadline: Instant) -> Duration {
-    deadline.saturating_duration_since(Instant::now())
 }

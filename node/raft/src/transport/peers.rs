@@ -12,11 +12,10 @@ use tokio::sync::{broadcast, watch};
 use tokio::time::Instant;
 
 use super::addresses::Addresses;
-use super::dial::{self, DialError};
+use super::dial::{DialError, Link};
 use super::frame::{self, Tag};
-use super::handshake::HandshakeError;
 use super::lagging::Lagging;
-use super::mux::{CallError, Mux, Unreachable, remaining};
+use super::mux::{CallError, Mux};
 use super::tls::TlsStore;
 use super::wire::{Facts, ForwardHead, Lane};
 use super::{Conn, Me, Options, lock};
@@ -33,12 +32,24 @@ pub enum PeerEvent {
     LogLost { index: u64 },
 }
 
-pub struct Peers {
-    me: Arc<Me>,
-    tls: Arc<TlsStore>,
-    options: Arc<Options>,
-    addresses: Arc<Addresses>,
+/// What the links to all members share.
+pub(super) struct Local {
+    pub me: Me,
+    pub tls: Arc<TlsStore>,
+    pub options: Options,
+    pub addresses: Addresses,
+    pub lagging: Lagging,
     events: broadcast::Sender<PeerEvent>,
+}
+
+impl Local {
+    pub fn tell(&self, event: PeerEvent) {
+        let _ = self.events.send(event);
+    }
+}
+
+pub struct Peers {
+    pub(super) local: Arc<Local>,
     peers: Mutex<BTreeMap<u64, Arc<Peer>>>,
     /// Entries of former members that are still in use. If such a member is needed again, its old entry is
     /// used: with two entries for one member, their connections would keep replacing each other.
@@ -47,7 +58,6 @@ pub struct Peers {
     led_by: watch::Sender<Option<u64>>,
     beats: Beats,
     forwards: AtomicU64,
-    lagging: Arc<Lagging>,
     /// Requests that wait until this member has applied something.
     awaiting: watch::Sender<usize>,
 }
@@ -108,41 +118,44 @@ pub struct Peer {
 
 impl Peers {
     pub fn new(me: Me, tls: Arc<TlsStore>, options: Options) -> Arc<Peers> {
-        Arc::new(Peers {
-            me: Arc::new(me),
+        let local = Local {
+            me,
             tls,
-            addresses: Arc::new(Addresses::new(options.names.clone())),
-            options: Arc::new(options),
+            addresses: Addresses::new(options.names.clone()),
+            options,
+            lagging: Lagging::default(),
             events: broadcast::channel(64).0,
+        };
+        Arc::new(Peers {
+            local: Arc::new(local),
             peers: Mutex::default(),
             let_go: Mutex::default(),
             heard: Mutex::default(),
             led_by: watch::Sender::new(None),
             beats: Beats::default(),
             forwards: AtomicU64::new(0),
-            lagging: Arc::default(),
             awaiting: watch::Sender::new(0),
         })
     }
 
     pub fn me(&self) -> &Me {
-        &self.me
+        &self.local.me
     }
 
     pub fn options(&self) -> &Options {
-        &self.options
+        &self.local.options
     }
 
     pub fn tls(&self) -> &Arc<TlsStore> {
-        &self.tls
+        &self.local.tls
     }
 
     pub fn events(&self) -> broadcast::Receiver<PeerEvent> {
-        self.events.subscribe()
+        self.local.events.subscribe()
     }
 
     pub fn lagging(&self) -> &Lagging {
-        &self.lagging
+        &self.local.lagging
     }
 
     /// Notes that a request waits until this member has applied something. While there is one, the leader tells this
@@ -175,15 +188,10 @@ impl Peers {
             peers.insert(to, Arc::clone(&peer));
             return peer;
         }
-        let link = self.link(to, name);
+        let link = Link::new(self, to, name);
         let peer = Arc::new(Peer {
-            control: Mux::start(
-                link.clone(),
-                Lane::Control,
-                Unreachable::Wait,
-                CONTROL_CALLS_MAX,
-            ),
-            forward: Mux::start(link.clone(), Lane::Forward, Unreachable::Fail, FORWARDS_MAX),
+            control: Mux::start(link.clone(), Lane::Control, CONTROL_CALLS_MAX),
+            forward: Mux::start(link.clone(), Lane::Forward, FORWARDS_MAX),
             append: Slot::default(),
             link,
         });
@@ -191,25 +199,11 @@ impl Peers {
         peer
     }
 
-    pub(super) fn link(&self, to: u64, name: &MemberName) -> Link {
-        Link {
-            me: Arc::clone(&self.me),
-            tls: Arc::clone(&self.tls),
-            options: Arc::clone(&self.options),
-            addresses: Arc::clone(&self.addresses),
-            events: self.events.clone(),
-            lagging: Arc::clone(&self.lagging),
-            to,
-            name: name.clone(),
-            said: Arc::default(),
-        }
-    }
-
     /// Keeps a connection to each of the other members, so that they can elect a leader even when names can
     /// no longer be looked up. Closes the connections to former members.
     pub fn keep<'a>(&self, members: impl Iterator<Item = (u64, &'a MemberName)>) {
         let mut others = BTreeSet::new();
-        for (id, name) in members.filter(|(id, _)| *id != self.me.member_id) {
+        for (id, name) in members.filter(|(id, _)| *id != self.local.me.member_id) {
             self.peer(id, name);
             others.insert(id);
         }
@@ -218,12 +212,12 @@ impl Peers {
 
     #[cfg(any(test, feature = "testing"))]
     pub fn has_met(&self, id: u64) -> bool {
-        self.addresses.met(id).is_some()
+        self.local.addresses.met(id).is_some()
     }
 
     /// Closes the connections to all members that `keep` does not select.
     pub fn retain(&self, keep: impl Fn(u64) -> bool) {
-        self.addresses.retain(&keep);
+        self.local.addresses.retain(&keep);
         lock(&self.heard).retain(|id, _| keep(*id));
         let mut peers = lock(&self.peers);
         let mut let_go = lock(&self.let_go);
@@ -243,7 +237,9 @@ impl Peers {
         deadline: Instant,
     ) -> Result<Bytes, ForwardError> {
         let _forwarding = Forwarding::count(&self.forwards);
-        let deadline_ms = u64::try_from(remaining(deadline).as_millis()).unwrap_or(u64::MAX);
+        // The peer counts this time down on its own clock.
+        let left = deadline.saturating_duration_since(Instant::now());
+        let deadline_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
         let head = ForwardHead {
             deadline_ms,
             hop: 1,
@@ -288,7 +284,7 @@ impl Peers {
 
     /// Notes that a heartbeat has arrived, whether or not it is accepted.
     pub(super) fn note_beat(&self, leader: u64, term: u64) {
-        let every = self.options.heartbeat;
+        let every = self.local.options.heartbeat;
         self.beats.note(leader, term, Instant::now(), every);
     }
 
@@ -315,19 +311,14 @@ impl Peers {
         let _ = led_by.wait_for(Option::is_some).await;
     }
 
-    /// Reports that the entry at `index`, which this member had acknowledged, is gone.
-    pub(super) fn tell_log_lost(&self, index: u64) {
-        let _ = self.events.send(PeerEvent::LogLost { index });
-    }
-
     /// Connects to a member whose connections to this one closed, and reports the member as down if it
     /// refuses.
     pub(super) async fn probe(&self, member_id: u64, name: &MemberName) {
-        let knock = self.addresses.knock(member_id, name);
-        let knock = tokio::time::timeout(self.options.connect_timeout, knock).await;
+        let knock = self.local.addresses.knock(member_id, name);
+        let knock = tokio::time::timeout(self.local.options.connect_timeout, knock).await;
         if matches!(knock, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused) {
             tracing::info!(peer = member_id, %name, "peer is down: connections closed and a new one refused");
-            let _ = self.events.send(PeerEvent::PeerDown(member_id));
+            self.local.tell(PeerEvent::PeerDown(member_id));
         }
     }
 }
@@ -345,65 +336,17 @@ impl Drop for Awaiting {
     }
 }
 
-/// Everything that is needed to connect to one member.
-#[derive(Clone)]
-pub struct Link {
-    pub(super) me: Arc<Me>,
-    pub(super) tls: Arc<TlsStore>,
-    pub(crate) options: Arc<Options>,
-    pub(super) addresses: Arc<Addresses>,
-    events: broadcast::Sender<PeerEvent>,
-    pub(super) lagging: Arc<Lagging>,
-    pub(crate) to: u64,
-    pub(super) name: MemberName,
-    /// The last failure that was logged, so that a peer that stays away does not fill the log.
-    said: Arc<Mutex<String>>,
-}
-
-impl Link {
-    pub(crate) async fn dial(&self, lane: Lane) -> Result<Conn, DialError> {
-        let conn = dial::dial(self, lane).await?;
-        lock(&self.said).clear();
-        Ok(conn)
-    }
-
-    pub(crate) fn report(&self, error: &DialError) {
-        let text = error.to_string();
-        let mut said = lock(&self.said);
-        if *said == text {
-            return;
-        }
-        match error {
-            DialError::Handshake {
-                source: HandshakeError::RefusedByPeer(_) | HandshakeError::RefusedPeer(_),
-                ..
-            } => {
-                tracing::warn!(peer = self.to, %error, "handshake refused");
-            }
-            _ => tracing::info!(peer = self.to, %error, "peer not reached"),
-        }
-        *said = text;
-    }
-
-    pub(super) fn tell_down(&self) {
-        let _ = self.events.send(PeerEvent::PeerDown(self.to));
-    }
-}
-
-/// Keeps a connection between two uses.
+/// Keeps an append connection between two uses.
 #[derive(Default, Clone)]
 pub struct Slot(Arc<Mutex<Option<Conn>>>);
 
 impl Slot {
     /// Returns the kept connection, or opens a new one.
-    pub(crate) async fn lease(&self, link: &Link, lane: Lane) -> Result<Leased, DialError> {
+    pub(crate) async fn lease(&self, link: &Link) -> Result<Leased, DialError> {
         let kept = lock(&self.0).take();
         let conn = match kept {
             Some(conn) => conn,
-            None => link
-                .dial(lane)
-                .await
-                .inspect_err(|error| link.report(error))?,
+            None => link.dial(Lane::Append).await?,
         };
         Ok(Leased {
             conn: Some(conn),

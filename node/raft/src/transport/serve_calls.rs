@@ -14,7 +14,7 @@ use super::Conn;
 use super::append::{last_of, outcome_out};
 use super::frame::{Frame, FrameError, Tag, decode, decode_whole, encoded};
 use super::mux::take_number;
-use super::peers::Peers;
+use super::peers::{PeerEvent, Peers};
 use super::server::{Forwarded, RaftDoor};
 use super::wire::{
     ForwardHead, Heartbeat, HeartbeatAnswer, TransferAnswer, TransferAsk, VoteAnswer, VoteAsk,
@@ -58,7 +58,7 @@ async fn control<R: RaftDoor>(
             if let (AppendEntriesResponse::Conflict, Some(gone)) = (&appended, prev) {
                 // A heartbeat names the last entry that this member has acknowledged to the leader. No answer
                 // follows, because the leader must not go on with a member that has lost it.
-                peers.tell_log_lost(gone.index);
+                peers.local.tell(PeerEvent::LogLost { index: gone.index });
                 return Err(std::io::Error::other("the log lost an acknowledged entry").into());
             }
             if !matches!(appended, AppendEntriesResponse::HigherVote(_)) {

@@ -10,10 +10,10 @@ use openraft::alias::SnapshotMetaOf;
 use tokio::time::timeout;
 
 use super::Conn;
-use super::dial::DialError;
+use super::dial::{DialError, Link};
 use super::frame::{Frame, FrameError, Tag, decode, decode_whole, encode};
 use super::inbox::{Arriving, SnapshotSink, Turn, blocking};
-use super::peers::{Peer, Peers};
+use super::peers::Peers;
 use super::server::RaftDoor;
 use super::wire::{self, Lane, SnapshotAt, SnapshotBegin, SnapshotDone, SnapshotFailed};
 use limits::SNAPSHOT_CHUNK_BYTES;
@@ -48,30 +48,16 @@ pub enum SendError {
     Refused(String),
 }
 
-/// Sends a snapshot over its own connection, which ends with the transfer.
-pub(crate) async fn send_to<S: SnapshotSource>(
-    peer: &Peer,
+/// Sends a snapshot over its own connection, which ends with the transfer. Returns the receiver's vote once the
+/// snapshot is installed there.
+pub(crate) async fn send<S: SnapshotSource>(
+    link: &Link,
     vote: &Vote,
     meta: &SnapshotMeta,
     source: Arc<S>,
-    chunk_timeout: Duration,
 ) -> Result<Vote, SendError> {
-    let mut conn = peer
-        .link
-        .dial(Lane::Snapshot)
-        .await
-        .inspect_err(|error| peer.link.report(error))?;
-    send(&mut conn, vote, meta, source, chunk_timeout).await
-}
-
-/// Sends the whole snapshot. Returns the receiver's vote once the snapshot is installed there.
-async fn send<S: SnapshotSource>(
-    conn: &mut Conn,
-    vote: &Vote,
-    meta: &SnapshotMeta,
-    source: Arc<S>,
-    chunk_timeout: Duration,
-) -> Result<Vote, SendError> {
+    let chunk_timeout = link.local.options.chunk_timeout;
+    let conn = &mut link.dial(Lane::Snapshot).await?;
     let bytes = source.bytes();
     let begin = SnapshotBegin {
         vote: vote.into(),

@@ -14,7 +14,7 @@ use super::rig::{CLUSTER, Member, SOON, id, me, options, store};
 use crate::certs::{Authority, Issued};
 use crate::transport::Me;
 use crate::transport::addresses::address;
-use crate::transport::dial::DialError;
+use crate::transport::dial::{DialError, Link};
 use crate::transport::frame::{FrameReader, FrameWriter, Tag, decode_whole};
 use crate::transport::handshake::HandshakeError;
 use crate::transport::peers::Peers;
@@ -25,7 +25,10 @@ use storage::types::MemberName;
 async fn try_dial(me: &Me, issued: &Issued, to: u64, name: &MemberName) -> Result<(), DialError> {
     let (_dir, tls) = store(issued);
     let peers = Peers::new(me.clone(), tls, options());
-    peers.link(to, name).dial(Lane::Control).await.map(drop)
+    Link::new(&peers, to, name)
+        .dial(Lane::Control)
+        .await
+        .map(drop)
 }
 
 fn cause(outcome: Result<(), DialError>) -> RefuseCause {
