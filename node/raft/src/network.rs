@@ -26,7 +26,6 @@ use tokio::time::Instant;
 
 use super::transport::append::outcome_in;
 use super::transport::append_stream;
-use super::transport::dial::DialError;
 use super::transport::frame::{FrameError, Tag, decode_whole, encoded};
 use super::transport::mux::CallError;
 use super::transport::peers::{Peer, Peers};
@@ -57,7 +56,6 @@ impl<S: SnapshotSource> NetworkFactory<S> {
         Network {
             peer: self.peers.peer(target, name),
             peers: Arc::clone(&self.peers),
-            target,
             is_heartbeat,
             data: PhantomData,
             retries: None,
@@ -68,7 +66,6 @@ impl<S: SnapshotSource> NetworkFactory<S> {
 pub struct Network<S> {
     peers: Arc<Peers>,
     peer: Arc<Peer>,
-    target: u64,
     /// Whether this client sends heartbeats, which use another connection than entries.
     is_heartbeat: bool,
     data: PhantomData<fn() -> S>,
@@ -85,10 +82,6 @@ impl<S: SnapshotSource> RaftNetworkFactory<C> for NetworkFactory<S> {
 
     async fn new_heartbeat_client(&mut self, target: u64, node: &MemberName) -> Network<S> {
         self.client(target, node, true)
-    }
-
-    async fn new_snapshot_client(&mut self, target: u64, node: &MemberName) -> Network<S> {
-        self.client(target, node, false)
     }
 }
 
@@ -119,9 +112,21 @@ impl<S: SnapshotSource> Network<S> {
         Timeout {
             action,
             id: self.peers.me().member_id,
-            target: self.target,
+            target: self.peer.link.to,
             timeout,
         }
+    }
+
+    /// Asks for a vote or a pre-vote.
+    async fn ask_for(
+        &self,
+        tag: Tag,
+        rpc: &VoteRequest<C>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<C>, RPCError<C>> {
+        let (ask, ttl) = (VoteAsk::from(rpc), option.soft_ttl());
+        let answer: VoteAnswer = self.control(tag, RPCTypes::Vote, &ask, ttl).await?;
+        Ok(answer.into())
     }
 
     async fn heartbeat(
@@ -137,12 +142,8 @@ impl<S: SnapshotSource> Network<S> {
         let answer: HeartbeatAnswer = self
             .control(Tag::Heartbeat, RPCTypes::AppendEntries, &beat, ttl)
             .await?;
-        self.peers.note_heard(self.target, answer.facts);
+        self.peers.note_heard(self.peer.link.to, answer.facts);
         Ok(outcome_in(answer.outcome))
-    }
-
-    fn dial_error(&self, error: &DialError) -> RPCError<C> {
-        Unreachable::new(error).into()
     }
 }
 
@@ -183,7 +184,7 @@ impl<S: SnapshotSource> NetStreamAppend<C> for Network<S> {
                         .get_or_insert_with(|| Box::new(pauses(self.peers.options())))
                         .next();
                     tokio::time::sleep(pause.unwrap_or(self.peers.options().retry_longest)).await;
-                    return Err(self.dial_error(&error));
+                    return Err(Unreachable::new(&error).into());
                 }
             };
             self.retries = None;
@@ -209,15 +210,7 @@ impl<S: SnapshotSource> NetVote<C> for Network<S> {
         rpc: VoteRequest<C>,
         option: RPCOption,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
-        let answer: VoteAnswer = self
-            .control(
-                Tag::Vote,
-                RPCTypes::Vote,
-                &VoteAsk::from(&rpc),
-                option.soft_ttl(),
-            )
-            .await?;
-        Ok(answer.into())
+        self.ask_for(Tag::Vote, &rpc, option).await
     }
 
     async fn pre_vote(
@@ -225,15 +218,7 @@ impl<S: SnapshotSource> NetVote<C> for Network<S> {
         rpc: VoteRequest<C>,
         option: RPCOption,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
-        let answer: VoteAnswer = self
-            .control(
-                Tag::PreVote,
-                RPCTypes::Vote,
-                &VoteAsk::from(&rpc),
-                option.soft_ttl(),
-            )
-            .await?;
-        Ok(answer.into())
+        self.ask_for(Tag::PreVote, &rpc, option).await
     }
 }
 
@@ -243,14 +228,9 @@ impl<S: SnapshotSource> NetTransferLeader<C> for Network<S> {
         req: TransferLeaderRequest<C>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<C>, RPCError<C>> {
-        let ask = TransferAsk::from(&req);
+        let (ask, ttl) = (TransferAsk::from(&req), option.hard_ttl());
         let answer: TransferAnswer = self
-            .control(
-                Tag::TransferLeader,
-                RPCTypes::TransferLeader,
-                &ask,
-                option.hard_ttl(),
-            )
+            .control(Tag::TransferLeader, RPCTypes::TransferLeader, &ask, ttl)
             .await?;
         Ok(answer.into())
     }
@@ -269,7 +249,7 @@ impl<S: SnapshotSource> NetSnapshot<C> for Network<S> {
         _option: RPCOption,
     ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
         let last = snapshot.meta.last_log_id.map_or(0, |last| last.index);
-        let _sending = self.peers.lagging().sending(self.target, last);
+        let _sending = self.peers.lagging().sending(self.peer.link.to, last);
         let source = Arc::new(snapshot.snapshot);
         let sending = snapshot::send(&self.peer.link, &vote, &snapshot.meta, source);
         tokio::select! {

@@ -19,14 +19,6 @@ use limits::APPENDS_IN_FLIGHT_MAX;
 /// Pause before the next look at a log without room.
 const ROOM_PAUSE: Duration = Duration::from_millis(20);
 
-/// Whether further requests of the session are handled.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Session {
-    Open,
-    /// An answer has ended the session. Requests that the leader sent before it saw that answer are dropped.
-    Ended,
-}
-
 /// Serves append streams. After a start, the first conflict is answered only once `peers` knows from a heartbeat
 /// that this member still has what it had acknowledged. Otherwise the leader would silently replace what is lost.
 ///
@@ -38,7 +30,8 @@ pub(super) async fn serve<R: RaftDoor>(
     peers: &Arc<Peers>,
 ) -> Result<(), FrameError> {
     let mut number = 0;
-    let mut session = Session::Open;
+    // Once an answer has ended the session, requests that the leader sent before it saw that answer are dropped.
+    let mut is_open = true;
     let mut answers = FuturesOrdered::new();
     // The bytes of the requests without an answer, and the request that comes next.
     let (mut coming, mut next): (usize, Option<Frame>) = (0, None);
@@ -60,7 +53,7 @@ pub(super) async fn serve<R: RaftDoor>(
                 coming -= bytes;
                 conn.writer.push(Tag::AppendAnswer, &answer)?;
                 if !matches!(answer.outcome, AppendOutcome::Matched(_)) {
-                    session = Session::Ended;
+                    is_open = false;
                     answers.clear();
                     coming = 0;
                 }
@@ -82,11 +75,11 @@ pub(super) async fn serve<R: RaftDoor>(
         let (of, request) = read_append(frame.body)?;
         if of != number {
             number = of;
-            session = Session::Open;
+            is_open = true;
             answers.clear();
             coming = 0;
         }
-        if session == Session::Open {
+        if is_open {
             coming += bytes;
             let (prev, last) = (request.prev_log_id, last_of(&request));
             let (raft, peers) = (Arc::clone(raft), Arc::clone(peers));

@@ -26,7 +26,8 @@ use limits::{CONTROL_CALLS_MAX, FORWARDS_MAX};
 pub(super) async fn serve_control<R: RaftDoor>(
     conn: &mut Conn,
     from: u64,
-    (raft, peers): (&Arc<R>, &Arc<Peers>),
+    raft: &Arc<R>,
+    peers: &Arc<Peers>,
     idle: Duration,
 ) -> Result<(), FrameError> {
     serve(conn, idle, CONTROL_CALLS_MAX, |tag, body| {

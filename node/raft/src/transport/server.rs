@@ -1,9 +1,8 @@
 //! Accepts the other members' connections and serves each by its lane.
 
 use std::collections::HashMap;
-use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -24,11 +23,10 @@ use super::inbox::{SnapshotSink, Turn};
 use super::peers::Peers;
 use super::snapshot::{self, SnapshotMeta};
 use super::wire::{Facts, Lane, Refuse, RefuseCause};
-use super::{Conn, prepare, serve_append, serve_calls};
+use super::{Conn, lock, prepare, serve_append, serve_calls};
 use limits::{PEER_CONNECTIONS_MAX, PEER_HANDSHAKES_MAX};
 use storage::types::{TypeConfig, Vote};
 
-const SNAPSHOT_IDLE: Duration = Duration::from_secs(60);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Raft has ended on this member, so the connection is closed.
@@ -92,12 +90,6 @@ pub struct PeerServer<R, F> {
 #[derive(Default)]
 struct Live(Mutex<HashMap<(u64, Lane), CancellationToken>>);
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Ending {
-    Replaced,
-    Closed,
-}
-
 impl<R: RaftDoor, F: Forwarded> PeerServer<R, F> {
     /// Serves until `stop` is cancelled. Then every connection is closed.
     pub async fn serve(self, listener: TcpListener, stop: CancellationToken) {
@@ -152,22 +144,13 @@ impl<R: RaftDoor, F: Forwarded> Shared<R, F> {
         address: SocketAddr,
         full: bool,
     ) -> Option<(Conn, Caller)> {
-        match timeout(
-            self.server.peers.options().handshake_timeout,
-            self.handshake(tcp, full),
-        )
-        .await
-        {
-            Ok(Ok(greeted)) => Some(greeted),
-            Ok(Err(error)) => {
-                tracing::warn!(%address, %error, "peer refused");
-                None
-            }
-            Err(_) => {
-                tracing::warn!(%address, "peer refused: no handshake in time");
-                None
-            }
+        let patience = self.server.peers.options().handshake_timeout;
+        match timeout(patience, self.handshake(tcp, full)).await {
+            Ok(Ok(greeted)) => return Some(greeted),
+            Ok(Err(error)) => tracing::warn!(%address, %error, "peer refused"),
+            Err(_) => tracing::warn!(%address, "peer refused: no handshake in time"),
         }
+        None
     }
 
     async fn handshake(
@@ -175,17 +158,11 @@ impl<R: RaftDoor, F: Forwarded> Shared<R, F> {
         tcp: TcpStream,
         full: bool,
     ) -> Result<(Conn, Caller), handshake::HandshakeError> {
-        let io = |e: io::Error| FrameError::Io(e);
         let peers = &self.server.peers;
-        prepare(&tcp, peers.options()).map_err(io)?;
+        prepare(&tcp, peers.options()).map_err(FrameError::Io)?;
         let acceptor = TlsAcceptor::from(Arc::clone(&peers.tls().current().server));
-        let stream = acceptor.accept(tcp).await.map_err(io)?;
-        let presented = stream.get_ref().1.peer_certificates().map(|chain| {
-            chain
-                .iter()
-                .map(|certificate| certificate.clone().into_owned())
-                .collect::<Vec<_>>()
-        });
+        let stream = acceptor.accept(tcp).await.map_err(FrameError::Io)?;
+        let presented = stream.get_ref().1.peer_certificates().map(<[_]>::to_vec);
         let mut conn = Conn::new(stream.into());
         if full {
             let reason = format!("{PEER_CONNECTIONS_MAX} connections are open");
@@ -203,10 +180,10 @@ impl<R: RaftDoor, F: Forwarded> Shared<R, F> {
     async fn serve_connection(&self, mut conn: Conn, caller: Caller, trust: CancellationToken) {
         let key = (caller.member_id, caller.lane);
         let mine = self.live.enter(key);
-        let ending = tokio::select! {
-            () = mine.cancelled() => Ending::Replaced,
+        let is_closed = tokio::select! {
+            () = mine.cancelled() => false,
             // A CA was removed from the bundle. A peer that is still trusted connects again.
-            () = trust.cancelled() => Ending::Replaced,
+            () = trust.cancelled() => false,
             outcome = self.serve_lane(&mut conn, &caller) => {
                 match outcome {
                     Ok(()) => tracing::debug!(peer = caller.member_id, lane = ?caller.lane, "peer closed"),
@@ -217,12 +194,12 @@ impl<R: RaftDoor, F: Forwarded> Shared<R, F> {
                         tracing::warn!(peer = caller.member_id, lane = ?caller.lane, %error, "peer's connection closed");
                     }
                 }
-                Ending::Closed
+                true
             }
         };
         drop(conn);
         self.live.leave(key, &mine);
-        if ending == Ending::Closed && caller.lane == Lane::Control {
+        if is_closed && caller.lane == Lane::Control {
             self.server
                 .peers
                 .probe(caller.member_id, &caller.name)
@@ -231,22 +208,16 @@ impl<R: RaftDoor, F: Forwarded> Shared<R, F> {
     }
 
     async fn serve_lane(&self, conn: &mut Conn, caller: &Caller) -> Result<(), FrameError> {
-        let server = &self.server;
+        let (raft, peers, from) = (&self.server.raft, &self.server.peers, caller.member_id);
         // A peer sends a ping every `keep_alive`, so a silence of five times that means that it is gone.
-        let idle = server.peers.options().keep_alive * 5;
+        let idle = peers.options().keep_alive * 5;
         match caller.lane {
-            Lane::Append => serve_append::serve(conn, &server.raft, &server.peers).await,
-            Lane::Control => {
-                let ours = (&server.raft, &server.peers);
-                serve_calls::serve_control(conn, caller.member_id, ours, idle).await
-            }
+            Lane::Append => serve_append::serve(conn, raft, peers).await,
+            Lane::Control => serve_calls::serve_control(conn, from, raft, peers, idle).await,
             Lane::Forward => {
-                serve_calls::serve_forward(conn, caller.member_id, &server.forwarded, idle).await
+                serve_calls::serve_forward(conn, from, &self.server.forwarded, idle).await
             }
-            Lane::Snapshot => {
-                let ours = (server.raft.as_ref(), server.peers.as_ref());
-                snapshot::receive(conn, ours, &self.turn, SNAPSHOT_IDLE).await
-            }
+            Lane::Snapshot => snapshot::receive(conn, &**raft, peers, &self.turn).await,
         }
     }
 }
@@ -254,7 +225,7 @@ impl<R: RaftDoor, F: Forwarded> Shared<R, F> {
 impl Live {
     fn enter(&self, key: (u64, Lane)) -> CancellationToken {
         let mine = CancellationToken::new();
-        let mut live = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut live = lock(&self.0);
         if let Some(older) = live.insert(key, mine.clone()) {
             older.cancel();
         }
@@ -263,7 +234,7 @@ impl Live {
 
     /// Removes a connection's entry, unless a newer connection has replaced it.
     fn leave(&self, key: (u64, Lane), mine: &CancellationToken) {
-        let mut live = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut live = lock(&self.0);
         if !mine.is_cancelled() {
             live.remove(&key);
         }

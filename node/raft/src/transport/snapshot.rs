@@ -21,6 +21,8 @@ use storage::types::{StoredMembership, TypeConfig, Vote};
 
 /// How often a receiver that is still installing tells the sender so.
 const BUSY_EVERY: Duration = Duration::from_secs(1);
+/// Longest silence of a sender.
+const IDLE: Duration = Duration::from_secs(60);
 /// Chunks that are sent before the first of them is acknowledged.
 const CHUNKS_IN_FLIGHT: u64 = 4;
 
@@ -154,12 +156,12 @@ fn unexpected(frame: Frame) -> SendError {
 /// Receives snapshots from one connection, one after another.
 pub(super) async fn receive<R: RaftDoor>(
     conn: &mut Conn,
-    ours: (&R, &Peers),
+    raft: &R,
+    peers: &Peers,
     turn: &Turn,
-    idle: Duration,
 ) -> Result<(), FrameError> {
     loop {
-        let Some(frame) = next_within(conn, idle).await? else {
+        let Some(frame) = next_in_time(conn).await? else {
             return Ok(());
         };
         match frame.tag {
@@ -169,7 +171,7 @@ pub(super) async fn receive<R: RaftDoor>(
             other => return Err(FrameError::Unexpected(other)),
         }
         let begin: SnapshotBegin = decode_whole(frame.tag, frame.body)?;
-        match take_one(conn, ours, turn, idle, begin).await {
+        match take_one(conn, raft, peers, turn, begin).await {
             Ok(vote) => {
                 let vote = (&vote).into();
                 conn.writer
@@ -204,9 +206,9 @@ fn here(error: impl std::fmt::Display) -> NotTaken {
 
 async fn take_one<R: RaftDoor>(
     conn: &mut Conn,
-    (raft, peers): (&R, &Peers),
+    raft: &R,
+    peers: &Peers,
     turn: &Turn,
-    idle: Duration,
     begin: SnapshotBegin,
 ) -> Result<Vote, NotTaken> {
     let membership = begin.membership.try_into().map_err(here)?;
@@ -220,7 +222,7 @@ async fn take_one<R: RaftDoor>(
     let arriving = Arriving::begin(raft.sink(), turn, begin.id, begin.bytes)
         .await
         .map_err(here)?;
-    let arrived = take_chunks(conn, arriving, idle).await?;
+    let arrived = take_chunks(conn, arriving).await?;
     let data = say_busy_until(conn, arrived.finish())
         .await?
         .map_err(here)?;
@@ -236,14 +238,13 @@ async fn take_one<R: RaftDoor>(
 async fn take_chunks<K: SnapshotSink>(
     conn: &mut Conn,
     mut arriving: Arriving<K>,
-    idle: Duration,
 ) -> Result<Arriving<K>, NotTaken> {
     loop {
         let at = SnapshotAt {
             offset: arriving.received(),
         };
         conn.writer.send(Tag::SnapshotAt, &at).await?;
-        let mut frame = next_within(conn, idle).await?.ok_or(FrameError::Half)?;
+        let mut frame = next_in_time(conn).await?.ok_or(FrameError::Half)?;
         match frame.tag {
             Tag::SnapshotEnd => return Ok(arriving),
             Tag::SnapshotChunk => {
@@ -255,8 +256,8 @@ async fn take_chunks<K: SnapshotSink>(
     }
 }
 
-async fn next_within(conn: &mut Conn, idle: Duration) -> Result<Option<Frame>, FrameError> {
-    timeout(idle, conn.reader.next())
+async fn next_in_time(conn: &mut Conn) -> Result<Option<Frame>, FrameError> {
+    timeout(IDLE, conn.reader.next())
         .await
         .unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut).into()))
 }
