@@ -16,13 +16,8 @@ impl SnapshotSource for SnapshotHandle {
         self.bytes
     }
 
-    fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
-        let read = SnapshotHandle::read_at(self, offset, buffer.len())?;
-        if read.len() != buffer.len() {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        buffer.copy_from_slice(&read);
-        Ok(())
+    fn read_at(&self, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+        SnapshotHandle::read_at(self, offset, length)
     }
 }
 

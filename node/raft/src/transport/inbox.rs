@@ -7,6 +7,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
+use storage::background::blocking;
+
 /// Collects a snapshot in a temporary file. All methods block.
 pub trait SnapshotSink: Send + Sync + 'static {
     /// A transfer that is under way.
@@ -72,12 +74,4 @@ impl<K: SnapshotSink> Arriving<K> {
     pub(super) async fn finish(self) -> io::Result<K::Data> {
         blocking(move || self.sink.finish(self.arrival)).await
     }
-}
-
-pub(super) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> io::Result<T> {
-    tokio::task::spawn_blocking(work)
-        .await
-        .map_err(io::Error::other)?
 }

@@ -12,11 +12,12 @@ use tokio::time::timeout;
 use super::Conn;
 use super::dial::{DialError, Link};
 use super::frame::{Frame, FrameError, Tag, decode, decode_whole, encode};
-use super::inbox::{Arriving, SnapshotSink, Turn, blocking};
+use super::inbox::{Arriving, SnapshotSink, Turn};
 use super::peers::Peers;
 use super::server::RaftDoor;
 use super::wire::{self, Lane, SnapshotAt, SnapshotBegin, SnapshotDone, SnapshotFailed};
 use limits::SNAPSHOT_CHUNK_BYTES;
+use storage::background::blocking;
 use storage::types::{StoredMembership, TypeConfig, Vote};
 
 /// How often a receiver that is still installing tells the sender so.
@@ -33,7 +34,8 @@ pub trait SnapshotSource: Send + Sync + 'static {
     /// Equal ids mean equal bytes.
     fn id(&self) -> String;
     fn bytes(&self) -> u64;
-    fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()>;
+    /// Reads up to `length` bytes. Returns fewer only at the end.
+    fn read_at(&self, offset: u64, length: usize) -> io::Result<Vec<u8>>;
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -74,8 +76,9 @@ pub(crate) async fn send<S: SnapshotSource>(
     let mut sent = acknowledged;
     while acknowledged < bytes {
         while sent < bytes && sent - acknowledged < CHUNKS_IN_FLIGHT * SNAPSHOT_CHUNK_BYTES as u64 {
-            let chunk = read_chunk(&source, sent, bytes).await?;
-            let offset = sent;
+            let (source, offset) = (Arc::clone(&source), sent);
+            let chunk = blocking(move || source.read_at(offset, SNAPSHOT_CHUNK_BYTES));
+            let chunk = chunk.await.map_err(SendError::Read)?;
             sent += chunk.len() as u64;
             conn.writer.push_with(Tag::SnapshotChunk, |buffer| {
                 encode(Tag::SnapshotChunk, &SnapshotAt { offset }, buffer)?;
@@ -101,22 +104,6 @@ pub(crate) async fn send<S: SnapshotSource>(
             _ => return Err(unexpected(frame)),
         }
     }
-}
-
-async fn read_chunk<S: SnapshotSource>(
-    source: &Arc<S>,
-    offset: u64,
-    bytes: u64,
-) -> Result<Vec<u8>, SendError> {
-    let source = Arc::clone(source);
-    let length = (bytes - offset).min(SNAPSHOT_CHUNK_BYTES as u64);
-    blocking(move || {
-        let mut chunk = vec![0; usize::try_from(length).expect("at most one chunk")];
-        source.read_at(offset, &mut chunk)?;
-        Ok(chunk)
-    })
-    .await
-    .map_err(SendError::Read)
 }
 
 async fn exchange(conn: &mut Conn, chunk_timeout: Duration) -> Result<Frame, SendError> {

@@ -319,10 +319,9 @@ impl SnapshotSource for Bytes {
         self.len() as u64
     }
 
-    fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
-        let start = offset as usize;
-        buffer.copy_from_slice(&self[start..start + buffer.len()]);
-        Ok(())
+    fn read_at(&self, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+        let rest = &self[offset as usize..];
+        Ok(rest[..length.min(rest.len())].to_vec())
     }
 }
 
