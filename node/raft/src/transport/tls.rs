@@ -43,6 +43,20 @@ pub enum TlsError {
     WrongName { name: String, reason: String },
 }
 
+fn in_file(file: &'static str, reason: impl ToString) -> TlsError {
+    let reason = reason.to_string();
+    TlsError::File { file, reason }
+}
+
+fn refused(reason: impl ToString) -> TlsError {
+    TlsError::Refused(reason.to_string())
+}
+
+fn wrong_name(name: &str, reason: impl ToString) -> TlsError {
+    let (name, reason) = (name.to_owned(), reason.to_string());
+    TlsError::WrongName { name, reason }
+}
+
 /// One loaded set of CA bundle, certificate and key.
 pub struct TlsMaterial {
     /// Accepts every certificate that a CA of the bundle has signed. `verify_name` checks the name.
@@ -75,9 +89,8 @@ pub struct TlsStore {
 
 impl TlsStore {
     pub fn load(dir: &Path) -> Result<TlsStore, TlsError> {
-        Ok(TlsStore {
-            current: RwLock::new(Arc::new(TlsMaterial::read(dir)?)),
-        })
+        let current = RwLock::new(Arc::new(TlsMaterial::from_files(read_files(dir)?)?));
+        Ok(TlsStore { current })
     }
 
     pub fn current(&self) -> Arc<TlsMaterial> {
@@ -105,12 +118,7 @@ impl TlsStore {
 }
 
 fn read_files(dir: &Path) -> Result<[Vec<u8>; 3], TlsError> {
-    let read = |file: &'static str| {
-        std::fs::read(dir.join(file)).map_err(|e| TlsError::File {
-            file,
-            reason: e.to_string(),
-        })
-    };
+    let read = |file: &'static str| std::fs::read(dir.join(file)).map_err(|e| in_file(file, e));
     // The bundle is read first. If the files are renewed meanwhile, the leaf is then never older than the
     // bundle. The operator relies on that to know who signs while a bundle is in use.
     Ok([read(CA_FILE)?, read(CERTIFICATE_FILE)?, read(KEY_FILE)?])
@@ -119,40 +127,23 @@ fn read_files(dir: &Path) -> Result<[Vec<u8>; 3], TlsError> {
 fn certificates(file: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let certificates: Vec<_> = CertificateDer::pem_slice_iter(pem)
         .collect::<Result<_, _>>()
-        .map_err(|e| TlsError::File {
-            file,
-            reason: e.to_string(),
-        })?;
+        .map_err(|e| in_file(file, e))?;
     if certificates.is_empty() {
-        return Err(TlsError::File {
-            file,
-            reason: "holds no certificate".into(),
-        });
+        return Err(in_file(file, "holds no certificate"));
     }
     Ok(certificates)
 }
 
 impl TlsMaterial {
-    pub fn read(dir: &Path) -> Result<TlsMaterial, TlsError> {
-        TlsMaterial::from_files(read_files(dir)?)
-    }
-
     fn from_files(files: [Vec<u8>; 3]) -> Result<TlsMaterial, TlsError> {
-        let refused = |e: &dyn std::fmt::Display| TlsError::Refused(e.to_string());
         let [ca_pem, certificate_pem, key_pem] = &files;
         let bundle = certificates(CA_FILE, ca_pem)?;
         let chain = certificates(CERTIFICATE_FILE, certificate_pem)?;
-        let key = PrivateKeyDer::from_pem_slice(key_pem).map_err(|e| TlsError::File {
-            file: KEY_FILE,
-            reason: e.to_string(),
-        })?;
+        let key = PrivateKeyDer::from_pem_slice(key_pem).map_err(|e| in_file(KEY_FILE, e))?;
 
         let mut roots = RootCertStore::empty();
         for ca in &bundle {
-            roots.add(ca.clone()).map_err(|e| TlsError::File {
-                file: CA_FILE,
-                reason: e.to_string(),
-            })?;
+            roots.add(ca.clone()).map_err(|e| in_file(CA_FILE, e))?;
         }
         let roots = Arc::new(roots);
 
@@ -160,29 +151,29 @@ impl TlsMaterial {
         let verifier =
             WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider))
                 .build()
-                .map_err(|e| refused(&e))?;
+                .map_err(refused)?;
         verifier
             .verify_client_cert(&chain[0], &chain[1..], rustls::pki_types::UnixTime::now())
             .map_err(|e| {
-                TlsError::Refused(format!(
+                refused(format!(
                     "the certificate is not valid for the CA bundle: {e}"
                 ))
             })?;
 
         let mut server = ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&[&rustls::version::TLS13])
-            .map_err(|e| refused(&e))?
+            .map_err(refused)?
             .with_client_cert_verifier(verifier)
             .with_single_cert(chain.clone(), key.clone_key())
-            .map_err(|e| refused(&e))?;
+            .map_err(refused)?;
         // A resumed session would outlive the CA that signed the peer's certificate.
         server.send_tls13_tickets = 0;
         let mut client = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&[&rustls::version::TLS13])
-            .map_err(|e| refused(&e))?
+            .map_err(refused)?
             .with_root_certificates(Arc::clone(&roots))
             .with_client_auth_cert(chain.clone(), key)
-            .map_err(|e| refused(&e))?;
+            .map_err(refused)?;
         client.resumption = Resumption::disabled();
 
         Ok(TlsMaterial {
@@ -216,21 +207,14 @@ impl TlsMaterial {
 
 /// Checks that a peer's leaf is valid for exactly this name. The handshake has already checked the chain.
 pub fn verify_name(presented: Option<&[CertificateDer<'_>]>, name: &str) -> Result<(), TlsError> {
-    let wrong = |reason: String| TlsError::WrongName {
-        name: name.to_owned(),
-        reason,
-    };
     let leaf = presented
         .and_then(|chain| chain.first())
-        .ok_or_else(|| wrong("none was presented".into()))?;
-    let leaf = webpki::EndEntityCert::try_from(leaf).map_err(|e| wrong(e.to_string()))?;
+        .ok_or_else(|| wrong_name(name, "none was presented"))?;
+    let leaf = webpki::EndEntityCert::try_from(leaf).map_err(|e| wrong_name(name, e))?;
     leaf.verify_is_valid_for_subject_name(&server_name(name)?)
-        .map_err(|e| wrong(e.to_string()))
+        .map_err(|e| wrong_name(name, e))
 }
 
 pub fn server_name(name: &str) -> Result<ServerName<'static>, TlsError> {
-    ServerName::try_from(name.to_owned()).map_err(|e| TlsError::WrongName {
-        name: name.to_owned(),
-        reason: e.to_string(),
-    })
+    ServerName::try_from(name.to_owned()).map_err(|e| wrong_name(name, e))
 }
