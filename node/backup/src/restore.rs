@@ -67,12 +67,13 @@ pub struct Facts {
 
 pub struct Restored {
     pub facts: Facts,
-    archive: Archive,
+    /// The full name of the manifest, for errors.
+    object: String,
     /// The manifest of the backup that the restore began with. Its state hash is filled in even if the backup is
     /// encrypted.
     pub backup: Manifest,
     pub rescued: Rescued,
-    pub payloads: Payloads<SegmentsAgain>,
+    pub payloads: Payloads,
 }
 
 impl Restored {
@@ -87,10 +88,7 @@ impl Restored {
             end_process(),
         );
         written.await.map_err(|error| match error.kind() {
-            ErrorKind::InvalidData => {
-                let manifest = self.archive.manifest(&self.facts.backup);
-                Error::damaged(self.archive.name_of(&manifest), error.to_string())
-            }
+            ErrorKind::InvalidData => Error::damaged(self.object, error.to_string()),
             _ => error.into(),
         })
     }
@@ -124,7 +122,7 @@ pub async fn restore(
         let loaded = Replay::begin(Some(&handle), lineage.incarnation, bounds())?;
         io::Result::Ok((handle.header.state_hash, loaded))
     });
-    let (state_hash, (mut state, cold)) = loaded.await?;
+    let (state_hash, mut state) = loaded.await?;
     manifest.snapshot.state_hash = format!("{state_hash:032x}");
     let mut segments = BTreeMap::new();
     let each = |first_index: u64, entry: Entry| {
@@ -148,36 +146,30 @@ pub async fn restore(
     if !is_all {
         nothing_later(&archive, &manifest, wanted.upto, &reached).await?;
     }
-    let replayed = state.finish();
-    let last = replayed.last.filter(|last| position(*last) == reached.last);
-    let elsewhere = || Error::damaged(object, "its snapshot ends at another log entry");
+    let (mut state, last, payloads) = state.finish(again(archive, segments));
+    let last = last.filter(|last| position(*last) == reached.last);
+    let elsewhere = || Error::damaged(&object, "its snapshot ends at another log entry");
     let last = last.ok_or_else(elsewhere)?;
     let facts = Facts {
         lineage: wanted.lineage.clone(),
         backup: manifest.name.clone(),
         log_id: reached.last,
         wall_time_ms: reached.wall_time_ms.max(manifest.wall_time_ms),
-        state_hash: format!("{:032x}", replayed.state.hash()),
-        tasks: replayed.state.tables().tasks.len() as u64,
+        state_hash: format!("{:032x}", state.hash()),
+        tasks: state.tables().tasks.len() as u64,
         is_end: reached.is_end && is_behind(wanted.upto, &manifest, &reached),
     };
-    let again = SegmentsAgain {
-        archive: archive.clone(),
-        segments,
-        runtime: Handle::current(),
-    };
-    let mut state = replayed.state;
     state.forget_rules();
     Ok(Restored {
         facts,
-        archive,
+        object,
         backup: manifest,
         rescued: Rescued {
             state,
             last,
             term: last.leader_id.term,
         },
-        payloads: Payloads::new(cold, again, replayed.places),
+        payloads,
     })
 }
 
@@ -287,20 +279,15 @@ fn at_least(backup: &Manifest) -> String {
     )
 }
 
-/// Reads the log in the bucket a second time.
-pub struct SegmentsAgain {
-    archive: Archive,
-    /// First indexes of the segments, by the first entry that was taken from each.
-    segments: BTreeMap<u64, u64>,
-    runtime: Handle,
-}
-
-impl Again for SegmentsAgain {
-    fn from(&mut self, index: u64) -> io::Result<Vec<Entry>> {
-        let Some((_, first_index)) = self.segments.range(..=index).next_back() else {
+/// Reads the log in the bucket a second time. `segments` has their first indexes, by the first entry that was taken
+/// from each.
+fn again(archive: Archive, segments: BTreeMap<u64, u64>) -> Again {
+    let runtime = Handle::current();
+    Box::new(move |index| {
+        let Some((_, first_index)) = segments.range(..=index).next_back() else {
             return Ok(Vec::new());
         };
-        let read = self.runtime.block_on(read(&self.archive, *first_index));
+        let read = runtime.block_on(read(&archive, *first_index));
         let segment = read.map_err(|error| match error {
             Error::Local(error) => error,
             Error::Damaged { .. } => bad(error),
@@ -309,5 +296,5 @@ impl Again for SegmentsAgain {
         let mut entries = segment.entries;
         entries.retain(|entry| entry.log_id.index >= index);
         Ok(entries)
-    }
+    })
 }

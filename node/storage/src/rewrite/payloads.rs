@@ -6,11 +6,7 @@ use std::collections::{HashMap, VecDeque};
 use std::io;
 
 use bytes::Bytes;
-use openraft::storage::RaftLogReader;
-use tokio::runtime::Handle;
 
-use crate::log::disk::Disk;
-use crate::log_store::LogStore;
 use crate::machine::decode;
 use crate::snapshot::PayloadSource;
 use crate::store::Decoded;
@@ -19,37 +15,15 @@ use crate::types::Entry;
 use state::command::Command;
 use state::row::PayloadFacts;
 
-/// Log entries that can be read a second time.
-pub trait Again: Send + 'static {
-    /// Returns some consecutive entries from this index on, or none if there is no entry with this index.
-    /// Must not be called on an async thread.
-    fn from(&mut self, index: u64) -> io::Result<Vec<Entry>>;
-}
-
-/// The volume's own log.
-pub struct LogAgain<D: Disk> {
-    log: LogStore<D>,
-    runtime: Handle,
-}
-
-impl<D: Disk> LogAgain<D> {
-    pub fn new(log: LogStore<D>, runtime: Handle) -> LogAgain<D> {
-        LogAgain { log, runtime }
-    }
-}
-
-impl<D: Disk> Again for LogAgain<D> {
-    fn from(&mut self, index: u64) -> io::Result<Vec<Entry>> {
-        let read = self.log.limited_get_log_entries(index, u64::MAX);
-        self.runtime.block_on(read)
-    }
-}
+/// Reads log entries a second time: some consecutive ones from this index on, or none if there is no entry with this
+/// index. It blocks.
+pub type Again = Box<dyn FnMut(u64) -> io::Result<Vec<Entry>> + Send + Sync>;
 
 /// The payload source of a replayed state. It must not be used on an async thread.
-pub struct Payloads<A: Again> {
+pub struct Payloads {
     /// Payloads that did not come with the log.
     cold: Cold,
-    log: A,
+    log: Again,
     /// (task, index of its entry), sorted.
     places: Vec<(u64, u64)>,
     /// Entries that were read together with the last requested one.
@@ -58,8 +32,8 @@ pub struct Payloads<A: Again> {
     opened: (u64, HashMap<[u8; 16], Bytes>),
 }
 
-impl<A: Again> Payloads<A> {
-    pub fn new(cold: Cold, log: A, places: Vec<(u64, u64)>) -> Payloads<A> {
+impl Payloads {
+    pub(super) fn new(cold: Cold, log: Again, places: Vec<(u64, u64)>) -> Payloads {
         Payloads {
             cold,
             log,
@@ -82,7 +56,7 @@ impl<A: Again> Payloads<A> {
         while self.ahead.pop_front_if(is_before).is_some() {}
         let next = self.ahead.front();
         if next.is_none_or(|entry| entry.log_id.index != index) {
-            self.ahead = self.log.from(index)?.into();
+            self.ahead = (self.log)(index)?.into();
         }
         Ok(self.ahead.pop_front())
     }
@@ -99,7 +73,7 @@ fn payloads_of(entry: Entry) -> io::Result<HashMap<[u8; 16], Bytes>> {
         .collect())
 }
 
-impl<A: Again> PayloadSource for Payloads<A> {
+impl PayloadSource for Payloads {
     fn payload(&mut self, wanted: &PayloadFacts) -> io::Result<Bytes> {
         let place = self
             .places

@@ -9,7 +9,7 @@ use openraft::storage::{RaftLogReader, RaftLogStorage};
 use tokio::runtime::Handle;
 
 use super::Rescued;
-use super::payloads::{LogAgain, Payloads};
+use super::payloads::{Again, Payloads};
 use crate::background::blocking;
 use crate::files::bad;
 use crate::log::disk::Disk;
@@ -17,9 +17,8 @@ use crate::log_store::LogStore;
 use crate::machine::decode;
 use crate::snapshot::SnapshotHandle;
 use crate::store::Held;
-use crate::tiers::Cold;
 use crate::types::{Entry, LogId};
-use limits::REPLAY_PLACES_MORE;
+use limits::{APPEND_BYTES_MAX, REPLAY_PLACES_MORE};
 use state::{Bounds, State};
 
 /// Number of entries decoded at a time.
@@ -35,35 +34,23 @@ pub struct Replay {
     places_kept: usize,
 }
 
-/// The result of a replay.
-pub struct Replayed {
-    pub state: State,
-    /// `None` if nothing was loaded and no entry was applied.
-    pub last: Option<LogId>,
-    /// (task, index of its entry), sorted.
-    pub places: Vec<(u64, u64)>,
-}
-
 impl Replay {
-    /// Starts from a snapshot of this incarnation, or from the state before the first entry. Also returns where
-    /// the payloads of that state are.
+    /// Starts from a snapshot of this incarnation, or from the state before the first entry.
     pub fn begin(
         snapshot: Option<&SnapshotHandle>,
         incarnation: u16,
         bounds: Bounds,
-    ) -> io::Result<(Replay, Cold)> {
+    ) -> io::Result<Replay> {
         let held = match snapshot {
             Some(snapshot) => Held::load(snapshot, bounds)?,
             None => Held::new(bounds),
         };
-        let cold = held.payloads.cold.clone();
-        let replay = Replay {
+        Ok(Replay {
             held,
             incarnation,
             places: Vec::new(),
             places_kept: 0,
-        };
-        Ok((replay, cold))
+        })
     }
 
     fn next_index(&self) -> u64 {
@@ -91,13 +78,11 @@ impl Replay {
         Ok(())
     }
 
-    pub fn finish(mut self) -> Replayed {
+    /// Returns the state, its last entry and its payloads. There is no last entry if nothing was loaded or applied.
+    pub fn finish(mut self, log: Again) -> (State, Option<LogId>, Payloads) {
         self.places.sort_unstable();
-        Replayed {
-            state: self.held.state,
-            last: self.held.applied,
-            places: self.places,
-        }
+        let payloads = Payloads::new(self.held.payloads.cold, log, self.places);
+        (self.held.state, self.held.applied, payloads)
     }
 }
 
@@ -108,9 +93,9 @@ pub async fn replay<D: Disk>(
     mut log: LogStore<D>,
     incarnation: u16,
     bounds: Bounds,
-) -> io::Result<Option<(Rescued, Payloads<LogAgain<D>>)>> {
+) -> io::Result<Option<(Rescued, Payloads)>> {
     let begun = blocking(move || Replay::begin(snapshot.as_ref(), incarnation, bounds));
-    let (mut replay, cold) = begun.await?;
+    let mut replay = begun.await?;
     let mut reader = log.clone();
     let entries = reader.entries_stream(replay.next_index()..u64::MAX).await;
     let mut pieces = std::pin::pin!(entries.try_chunks(ENTRIES_A_PIECE));
@@ -119,16 +104,13 @@ pub async fn replay<D: Disk>(
             replay.apply(entry)?;
         }
     }
-    let replayed = replay.finish();
-    let Some(last) = replayed.last.max(log.get_log_state().await?.last_log_id) else {
+    let (own, runtime) = (log.clone(), Handle::current());
+    let again = move |index| runtime.block_on(own.entries(index..u64::MAX, APPEND_BYTES_MAX));
+    let (state, applied, payloads) = replay.finish(Box::new(again));
+    let Some(last) = applied.max(log.get_log_state().await?.last_log_id) else {
         return Ok(None);
     };
     let voted = log.read_vote().await?.map_or(0, |vote| vote.leader_id.term);
-    let rescued = Rescued {
-        state: replayed.state,
-        last,
-        term: voted.max(last.leader_id.term),
-    };
-    let again = LogAgain::new(log, Handle::current());
-    Ok(Some((rescued, Payloads::new(cold, again, replayed.places))))
+    let term = voted.max(last.leader_id.term);
+    Ok(Some((Rescued { state, last, term }, payloads)))
 }
