@@ -23,7 +23,6 @@ mod spare;
 pub use spare::spare;
 
 use super::background::blocking;
-use super::codec;
 use super::files::bad;
 use super::identity::{Home, Identity, Volume};
 use super::log::disk::SystemDisk;
@@ -31,7 +30,6 @@ use super::log::recovery::recover;
 use super::log::{FatalHook, Geometry, LogError, LogHooks};
 use super::log_store::{LogOptions, LogStore};
 use super::snapshot::{Frozen, PayloadSource, Snapshots};
-use super::store::position;
 use super::types::{LogId, MemberName, Membership, StoredMembership, Vote};
 use state::{At, State};
 
@@ -107,13 +105,7 @@ fn frozen(mut state: State, last: LogId, successor: &Successor) -> Frozen {
     let names = BTreeMap::from([(identity.member_id, successor.name.clone())]);
     let voters = vec![BTreeSet::from([identity.member_id])];
     let alone = Membership::new(voters, names).expect("the only voter has a name");
-    let mut membership = Vec::new();
-    codec::put_stored_membership(&StoredMembership::new(Some(last), alone), &mut membership);
-    Frozen {
-        position: position(last),
-        membership,
-        tables: state.tables().clone(),
-    }
+    Frozen::of(&state, last, &StoredMembership::new(Some(last), alone))
 }
 
 /// Writes a log of two frames. The first one purges everything up to the last entry, which only the

@@ -41,7 +41,7 @@ use state::{Bounds, State};
 
 pub struct Store {
     // The thread must end before the data that it writes is dropped.
-    cutter: Worker<()>,
+    cutter: Worker,
     /// Held while a snapshot is cut.
     cutting: tokio::sync::Mutex<()>,
     shared: Arc<Shared>,

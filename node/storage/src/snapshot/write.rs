@@ -7,7 +7,11 @@ use bytes::Bytes;
 use super::bad;
 use super::format::{BLOCK_BYTES, FORMAT, HASH_BYTES, Header, MAGIC, Position, Record, chained};
 use super::read::Places;
+use crate::codec::put_stored_membership;
 use crate::identity::Lineage;
+use crate::store::position;
+use crate::types::{LogId, StoredMembership};
+use state::State;
 use state::row::PayloadFacts;
 use state::tables::Tables;
 
@@ -23,17 +27,14 @@ pub struct Frozen {
 }
 
 impl Frozen {
-    /// Returns the header of this state. Its `payload_bytes` are 0, because counting them takes a pass
-    /// over all rows.
-    pub fn header(&self, identity: &Lineage) -> Header {
-        Header {
-            identity: identity.clone(),
-            position: self.position,
-            membership: self.membership.clone(),
-            rows: self.tables.counts(),
-            payload_bytes: 0,
-            state_hash: self.tables.hash(),
-            meta: self.tables.meta.clone(),
+    /// Copies the state after the entry `last`.
+    pub fn of(state: &State, last: LogId, members: &StoredMembership) -> Frozen {
+        let mut membership = Vec::new();
+        put_stored_membership(members, &mut membership);
+        Frozen {
+            position: position(last),
+            membership,
+            tables: state.tables().clone(),
         }
     }
 }
@@ -62,8 +63,13 @@ pub fn encode(
     }
     let sizes = tables.payloads().map(|payload| payload.bytes as u64);
     let header = Header {
+        identity: identity.clone(),
+        position: frozen.position,
+        membership: frozen.membership.clone(),
+        rows: tables.counts(),
         payload_bytes: sizes.sum(),
-        ..frozen.header(identity)
+        state_hash,
+        meta: tables.meta.clone(),
     };
     let mut out = Blocks::begin(BufWriter::with_capacity(BLOCK_BYTES, file), &header)?;
     let mut places = Places::default();

@@ -6,8 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 
-use super::{Shared, Store, position};
-use crate::codec;
+use super::{Shared, Store};
 use crate::snapshot::{Frozen, PayloadSource, SnapshotHandle};
 use crate::tiers::Tiers;
 use crate::types::LogId;
@@ -39,7 +38,7 @@ impl Store {
             return Ok(None);
         }
         let shared = self.shared.clone();
-        let cut = self.cutter.run(move |()| {
+        let cut = self.cutter.run(move || {
             let written = shared.cut(&frozen, payloads)?;
             let published = shared.snapshots.publish(written)?;
             let unneeded = shared.held_mut().payloads.rest_on(published.clone());
@@ -54,7 +53,7 @@ impl Store {
         let shared = self.shared.clone();
         let cut = self
             .cutter
-            .run(move |()| shared.cut(&Frozen::default(), Tiers::default()));
+            .run(move || shared.cut(&Frozen::default(), Tiers::default()));
         cut.await
     }
 }
@@ -63,13 +62,7 @@ impl Shared {
     fn freeze(&self) -> Option<(LogId, Frozen, Tiers)> {
         let held = self.held();
         let applied = held.applied?;
-        let mut membership = Vec::new();
-        codec::put_stored_membership(&held.membership, &mut membership);
-        let frozen = Frozen {
-            position: position(applied),
-            membership,
-            tables: held.state.tables().clone(),
-        };
+        let frozen = Frozen::of(&held.state, applied, &held.membership);
         Some((applied, frozen, held.payloads.clone()))
     }
 
