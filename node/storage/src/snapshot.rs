@@ -355,16 +355,17 @@ pub fn installing(dir: &Path) -> io::Result<Option<Position>> {
 
 /// Keeps a damaged file for inspection. It replaces the previous one.
 fn put_aside(dir: &Path, path: &Path) -> io::Result<()> {
-    let mut aside = path.as_os_str().to_owned();
-    aside.push(format!(".{BAD_EXTENSION}"));
-    let aside = PathBuf::from(aside);
     for other in paths(dir)? {
         if other.extension().is_some_and(|is| is == BAD_EXTENSION) {
             remove_if_there(Step::OlderBadRemove, &other)?;
         }
     }
     tracing::warn!(path = %path.display(), "a bad snapshot is put aside");
-    rename(Step::BadRename, path, &aside)?;
+    rename(
+        Step::BadRename,
+        path,
+        &path.with_added_extension(BAD_EXTENSION),
+    )?;
     sync_directory(Step::BadSync, dir)
 }
 

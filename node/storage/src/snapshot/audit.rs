@@ -10,24 +10,21 @@ use state::hash::RowsHash;
 
 /// Verifies a snapshot. This takes seconds for a large state, so it must not run on an async thread.
 pub fn audit(input: impl Read + Send) -> io::Result<Checked> {
-    let mut blocks = Blocks::begin(input)?;
+    let blocks = Blocks::begin(input)?;
     let mut rows = RowsHash::default();
     rows.meta(&blocks.header.meta);
-    let id = blocks.each(|record, _| {
+    let checked = blocks.each(|record, _| {
         if let (Some(expected), Some(payload)) = (record.row.payload(), record.payload) {
             expected.check(payload)?;
         }
         rows.row(&record.row);
         Ok(())
     })?;
-    let (found, written) = (rows.sum(), blocks.header.state_hash);
+    let (found, written) = (rows.sum(), checked.header.state_hash);
     if found != written {
         return Err(bad(format!(
             "the rows hash to {found:032x}, but the header says {written:032x}"
         )));
     }
-    Ok(Checked {
-        header: blocks.header,
-        id,
-    })
+    Ok(checked)
 }

@@ -59,11 +59,7 @@ pub fn verify(file: &File) -> io::Result<Checked> {
 fn check(file: &File) -> io::Result<Checked> {
     let mut blocks = Blocks::begin(FileAt::new(file))?;
     while blocks.next()?.is_some() {}
-    let id = blocks.end(None)?;
-    Ok(Checked {
-        header: blocks.header,
-        id,
-    })
+    blocks.end(None)
 }
 
 /// Reads the header and the id. The rest of the file is not verified.
@@ -116,7 +112,7 @@ impl SnapshotHandle {
 
 /// Loads the state. This takes seconds for millions of rows, so it must not run on an async thread.
 pub fn load(handle: &SnapshotHandle, bounds: Bounds) -> io::Result<Loaded> {
-    let mut blocks = Blocks::begin(FileAt::new(&handle.file))?;
+    let blocks = Blocks::begin(FileAt::new(&handle.file))?;
     let level = blocks.header.meta.feature_level;
     let known = bounds.feature_level_max;
     if level > known {
@@ -126,13 +122,13 @@ pub fn load(handle: &SnapshotHandle, bounds: Bounds) -> io::Result<Loaded> {
     }
     let mut loader = Loader::new(blocks.header.meta.clone(), bounds);
     let mut places = Places::default();
-    blocks.each(|record, end| {
+    let checked = blocks.each(|record, end| {
         if let Some(payload) = record.row.payload() {
             places.add(&payload, end);
         }
         Ok(loader.row(record.row)?)
     })?;
-    let state = loader.finish(blocks.header.state_hash)?;
+    let state = loader.finish(checked.header.state_hash)?;
     let snapshot = SnapshotHandle {
         places: Arc::new(places),
         is_verified: true,
@@ -226,34 +222,21 @@ impl<R: Read> Blocks<R> {
     }
 
     /// Calls `take` with every record, and with the place in the file where the record ends. Then checks that the
-    /// file holds what its header and its end say, and returns its id.
+    /// file holds what its header and its end say. Another thread reads and checks the next blocks meanwhile.
     pub(super) fn each(
-        &mut self,
-        take: impl FnMut(Record<'_>, u64) -> io::Result<()>,
-    ) -> io::Result<String>
+        mut self,
+        mut take: impl FnMut(Record<'_>, u64) -> io::Result<()>,
+    ) -> io::Result<Checked>
     where
         R: Send,
     {
         let mut tally = Tally::default();
-        self.each_up_to_end(&mut tally, take)?;
-        tally.check(&self.header)?;
-        self.end(Some(tally.records))
-    }
-
-    /// Another thread reads and checks the next blocks meanwhile.
-    fn each_up_to_end(
-        &mut self,
-        tally: &mut Tally,
-        mut take: impl FnMut(Record<'_>, u64) -> io::Result<()>,
-    ) -> io::Result<()>
-    where
-        R: Send,
-    {
         let (checked, blocks) = mpsc::sync_channel(BLOCKS_AHEAD);
+        let input = &mut self;
         thread::scope(|scope| {
             let thread = thread::Builder::new().name("snapshot-reader".into());
             let reads = thread.spawn_scoped(scope, move || -> io::Result<()> {
-                while let Some(block) = self.next()? {
+                while let Some(block) = input.next()? {
                     // The loop below ends with the first record that is refused.
                     if checked.send(block).is_err() {
                         break;
@@ -274,7 +257,9 @@ impl<R: Read> Blocks<R> {
             reads
                 .join()
                 .map_err(|_| io::Error::other("the reading thread has panicked"))?
-        })
+        })?;
+        tally.check(&self.header)?;
+        self.end(Some(tally.records))
     }
 
     /// Reads and checks the next block. Returns nothing at the end mark.
@@ -299,8 +284,8 @@ impl<R: Read> Blocks<R> {
     }
 
     /// Reads what follows the end mark: the counts and the last hash. Fails if they are wrong or if more
-    /// bytes follow. Returns the file's id.
-    fn end(&mut self, records: Option<u64>) -> io::Result<String> {
+    /// bytes follow.
+    fn end(mut self, records: Option<u64>) -> io::Result<Checked> {
         let mut counts = [0; 16];
         self.input.read_exact(&mut counts)?;
         self.chain = chained(&self.chain, &counts);
@@ -315,7 +300,8 @@ impl<R: Read> Blocks<R> {
         if self.input.read(&mut [0])? != 0 {
             return Err(bad("there are bytes behind the end"));
         }
-        Ok(id_of(&self.chain))
+        let (header, id) = (self.header, id_of(&self.chain));
+        Ok(Checked { header, id })
     }
 
     fn check_hash(&mut self, of: &str) -> io::Result<()> {
