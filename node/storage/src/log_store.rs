@@ -76,19 +76,11 @@ impl LogDisk {
     }
 }
 
+#[derive(Clone)]
 pub struct LogStore<D: Disk = SystemDisk> {
     owner: Arc<Owner<D>>,
     /// Whether openraft is not told which entries were committed before its start.
     hides_committed: bool,
-}
-
-impl<D: Disk> Clone for LogStore<D> {
-    fn clone(&self) -> Self {
-        LogStore {
-            owner: self.owner.clone(),
-            hides_committed: self.hides_committed,
-        }
-    }
 }
 
 struct Owner<D: Disk> {
@@ -256,15 +248,9 @@ impl<D: Disk> LogStore<D> {
             .map_err(|_| io::Error::other("the log's writer ended"))?
     }
 
-    /// Reads entries for a copy of the log. Returns those of the range that are still in the log, until
-    /// `bytes_max` is used up, but at least one.
-    pub async fn entries(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<Entry>> {
-        self.read(range, bytes_max).await
-    }
-
     /// Returns the entries of the range that are still in the log, until `bytes_max` is used up, but at
     /// least one.
-    async fn read(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<Entry>> {
+    pub async fn entries(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<Entry>> {
         loop {
             let plan = self
                 .owner
@@ -318,11 +304,11 @@ impl<D: Disk> RaftLogReader<TypeConfig> for LogStore<D> {
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        self.read(bounds(&range), usize::MAX).await
+        self.entries(bounds(&range), usize::MAX).await
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        self.read(start..end, APPEND_BYTES_MAX).await
+        self.entries(start..end, APPEND_BYTES_MAX).await
     }
 
     /// Reads the entries in pieces, so that a long replay is never in memory as a whole.
@@ -337,7 +323,7 @@ impl<D: Disk> RaftLogReader<TypeConfig> for LogStore<D> {
         let pieces = futures::stream::try_unfold(bounds(&range), move |range| {
             let log = log.clone();
             async move {
-                let entries = log.read(range.clone(), APPEND_BYTES_MAX).await?;
+                let entries = log.entries(range.clone(), APPEND_BYTES_MAX).await?;
                 let next = entries.last().map(|last| last.log_id.index + 1..range.end);
                 Ok::<_, io::Error>(
                     next.map(|next| (futures::stream::iter(entries.into_iter().map(Ok)), next)),
