@@ -7,25 +7,14 @@ use super::answer::{self, Meaning, shortened};
 use storage::identity::Lineage;
 
 /// A kind of access to the store, and the right that it needs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[display(rename_all = "lowercase")]
 pub enum Access {
     Read,
     Write,
     Create,
     List,
     Delete,
-}
-
-impl fmt::Display for Access {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Access::Read => "read",
-            Access::Write => "write",
-            Access::Create => "create",
-            Access::List => "list",
-            Access::Delete => "delete",
-        })
-    }
 }
 
 #[derive(Debug, thiserror::Error)]

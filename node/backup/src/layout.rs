@@ -1,7 +1,6 @@
 //! Where the backups and the log of a store lie in a bucket.
 
-use std::fmt;
-
+use derive_more::Display;
 use object_store::path::Path;
 use serde::{Deserialize, Serialize};
 
@@ -93,8 +92,8 @@ pub fn part_name(snapshot_id: &str, number: usize) -> String {
 
 /// The name of a backup, unique within its lineage. It follows the rules for names of Kubernetes objects, because
 /// the object that asks for a backup has the same name.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display)]
+#[serde(try_from = "String")]
 pub struct BackupName(String);
 
 const CHAIN: &str = "chain-";
@@ -139,23 +138,11 @@ impl BackupName {
     }
 }
 
-impl fmt::Display for BackupName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
 impl TryFrom<String> for BackupName {
     type Error = Error;
 
     fn try_from(text: String) -> Result<BackupName, Error> {
         BackupName::parse(&text)
-    }
-}
-
-impl From<BackupName> for String {
-    fn from(name: BackupName) -> String {
-        name.0
     }
 }
 

@@ -18,14 +18,8 @@ pub struct Progress {
 }
 
 /// Publishes progress to watchers.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Noted(watch::Sender<Progress>);
-
-impl Default for Noted {
-    fn default() -> Noted {
-        Noted(watch::Sender::new(Progress::default()))
-    }
-}
 
 impl Noted {
     pub fn watch(&self) -> watch::Receiver<Progress> {

@@ -163,7 +163,7 @@ pub async fn prune(
     let now_ms = asked_at_ms.map_or_else(now_ms, |asked_at_ms| asked_at_ms.min(now_ms()));
     let pruned = delete::prune(&archive, &keep, now_ms).await;
     let pruned = pruned.map_err(status)?;
-    let names = |names: Vec<BackupName>| names.into_iter().map(String::from).collect();
+    let names = |names: Vec<BackupName>| names.iter().map(ToString::to_string).collect();
     Ok(v1::PruneBackupsResponse {
         deleted: names(pruned.deleted),
         kept: names(pruned.kept),

@@ -5,6 +5,7 @@
 use std::fmt;
 
 use bytes::Bytes;
+use derive_more::Display;
 use openraft::impls::leader_id_std;
 
 use super::files::bad;
@@ -22,41 +23,25 @@ openraft::declare_raft_types!(
 );
 
 /// An encoded `state::command::Entry`.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, Display)]
+#[display("entry of {} bytes", _0.len())]
 pub struct EntryBytes(pub Bytes);
 
 impl fmt::Debug for EntryBytes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "entry of {} bytes", self.0.len())
-    }
-}
-
-impl fmt::Display for EntryBytes {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(self, f)
+        fmt::Display::fmt(self, f)
     }
 }
 
 /// The results of applying an entry, one outcome per command. Raft's own entries have none.
-#[derive(Debug, Clone, Default, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq, Display)]
+#[display("{} outcomes", _0.len())]
 pub struct Outcomes(pub Vec<Outcome>);
-
-impl fmt::Display for Outcomes {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} outcomes", self.0.len())
-    }
-}
 
 /// The stable DNS name of a member. It is never an IP address, because openraft does not update a stored
 /// name.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Display)]
 pub struct MemberName(pub String);
-
-impl fmt::Display for MemberName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
 
 pub type Vote = openraft::impls::Vote<leader_id_std::LeaderId<u64, u64>>;
 pub type LogId = openraft::alias::LogIdOf<TypeConfig>;

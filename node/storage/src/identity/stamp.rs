@@ -1,8 +1,7 @@
 //! Whose a store directory is, and the file that says so.
 
-use std::fmt;
-
 use bytes::{Buf, BufMut};
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use crate::log::{Geometry, LogError};
@@ -17,21 +16,12 @@ const FLAG_LOST_LOG: u8 = 8;
 const FEATURE_LEVEL_FIRST: u32 = 1;
 
 /// One incarnation of a store. Its snapshots, its backups and its shipped log name it.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display)]
+#[display("cluster {cluster_id} incarnation {incarnation}")]
 #[serde(deny_unknown_fields)]
 pub struct Lineage {
     pub cluster_id: String,
     pub incarnation: u16,
-}
-
-impl fmt::Display for Lineage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Lineage {
-            cluster_id,
-            incarnation,
-        } = self;
-        write!(f, "cluster {cluster_id} incarnation {incarnation}")
-    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
