@@ -33,28 +33,21 @@ pub async fn download(
     let partial = partial(to);
     let file = File::create_new(&partial).map_err(named(&partial))?;
     let file = BufWriter::with_capacity(BUFFER_BYTES, file);
-    let proven = prove(archive, &manifest, file, &Pace::new(None), noted).await;
-    let placed = match proven {
-        Ok(file) => {
-            let (partial, to) = (partial.clone(), to.to_owned());
-            let lineage = archive.lineage.clone();
-            let placed = blocking(move || {
-                let file = file.into_inner().map_err(io::IntoInnerError::into_error)?;
-                file.sync_all()?;
-                SnapshotHandle::open(&partial, &lineage)?;
-                place(&partial, &to)
-            });
-            placed.await.map_err(Error::Local)
-        }
-        Err(error) => Err(error),
+    let placed = async {
+        let file = prove(archive, &manifest, file, &Pace::new(None), noted).await?;
+        let (partial, to, lineage) = (partial.clone(), to.to_owned(), archive.lineage.clone());
+        let placed = blocking(move || {
+            let file = file.into_inner().map_err(io::IntoInnerError::into_error)?;
+            file.sync_all()?;
+            SnapshotHandle::open(&partial, &lineage)?;
+            place(&partial, &to)
+        });
+        placed.await.map_err(Error::Local)
     };
-    match placed {
-        Ok(()) => Ok(manifest),
-        Err(error) => {
-            let _ = fs::remove_file(&partial);
-            Err(error)
-        }
-    }
+    placed
+        .await
+        .inspect_err(|_| drop(fs::remove_file(&partial)))?;
+    Ok(manifest)
 }
 
 /// Gives the file its final name. A hard link fails if the name exists already, unlike a rename.

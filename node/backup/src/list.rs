@@ -77,6 +77,16 @@ pub async fn backups(archive: &Archive) -> Result<Vec<Listed>, Error> {
     Ok(listed)
 }
 
+/// Returns the complete backups of a lineage, oldest first.
+pub async fn whole(archive: &Archive) -> Result<Vec<Manifest>, Error> {
+    let listed = backups(archive).await?.into_iter();
+    let whole = listed.filter_map(|listed| match listed.state {
+        State::Complete(manifest) => Some(*manifest),
+        _ => None,
+    });
+    Ok(whole.collect())
+}
+
 /// Returns `None` if the backup was deleted after it was listed.
 async fn look(archive: &Archive, name: BackupName) -> Result<Option<Listed>, Error> {
     let state = match read_manifest(archive, &name).await {

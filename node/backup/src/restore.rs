@@ -19,7 +19,7 @@ use super::bucket::Bucket;
 use super::download::download;
 use super::error::{Access, Error};
 use super::layout::{Archive, BackupName};
-use super::list::{State, backups, written_ms};
+use super::list::{State, backups, whole, written_ms};
 use super::log::replay::{Reached, Upto, replay};
 use super::log::ship::read;
 use super::manifest::Manifest;
@@ -242,12 +242,8 @@ async fn nothing_later(
     upto: Upto,
     reached: &Reached,
 ) -> Result<(), Error> {
-    let mut later = backups(archive).await?.into_iter();
-    let later = later.find_map(|listed| match listed.state {
-        State::Complete(manifest) if manifest.log_id.index > reached.last.index => Some(manifest),
-        _ => None,
-    });
-    let Some(later) = later else {
+    let mut whole = whole(archive).await?.into_iter();
+    let Some(later) = whole.find(|later| later.log_id.index > reached.last.index) else {
         return match reached.begins_anew {
             None => Ok(()),
             Some(first_index) => {

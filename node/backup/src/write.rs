@@ -4,12 +4,10 @@
 //! An order is idempotent. It may be repeated on this member or another one, even while the first attempt still
 //! runs. The manifest is created only if there is none, and the later attempt returns the existing one.
 
-use std::sync::Arc;
+use std::io;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
-use object_store::path::Path;
 use uuid::Uuid;
 
 use super::bucket::Created;
@@ -104,7 +102,7 @@ async fn try_write(
     let manifest = describe(snapshot, order, id, key.as_ref())?;
     let parts = upload(archive, &manifest, snapshot, key, &pace, noted).await?;
     let manifest = Manifest { parts, ..manifest }.sealed();
-    prove(archive, &manifest, std::io::sink(), &pace, noted).await?;
+    prove(archive, &manifest, io::sink(), &pace, noted).await?;
     finish(archive, manifest).await
 }
 
@@ -122,49 +120,40 @@ async fn upload(
         return Err(Error::invalid("snapshot", bound));
     }
     noted.enter(Phase::Uploading, snapshot.bytes);
-    let snapshot = Arc::new(snapshot.clone());
     futures::stream::iter(0..count)
         .map(|number| {
-            let (snapshot, key) = (snapshot.clone(), key.clone());
+            let name = part_name(&manifest.snapshot.id, number);
+            let path = archive.part(&manifest.name, &name);
+            let (snapshot, key, to) = (snapshot.clone(), key.clone(), path.clone());
+            let read = move || {
+                let offset = number as u64 * BACKUP_PART_BYTES;
+                let content = snapshot.read_at(offset, BACKUP_PART_BYTES as usize)?;
+                let bytes = content.len() as u64;
+                let object = match key {
+                    None => content.into(),
+                    Some(key) => key.encrypt(&to, &content)?,
+                };
+                let sha256 = sha256_hex(&object);
+                io::Result::Ok((
+                    Part {
+                        name,
+                        bytes,
+                        sha256,
+                    },
+                    object,
+                ))
+            };
             async move {
-                let name = part_name(&manifest.snapshot.id, number);
-                let path = archive.part(&manifest.name, &name);
-                let (bytes, object, sha256) =
-                    read_part(snapshot, number, key, path.clone()).await?;
-                pace.turn(bytes).await;
+                let (part, object) = background::run(read).await??;
+                pace.turn(part.bytes).await;
                 archive.bucket.put(&path, object).await?;
-                noted.add(bytes);
-                Ok(Part {
-                    name,
-                    bytes,
-                    sha256,
-                })
+                noted.add(part.bytes);
+                Ok(part)
             }
         })
         .buffered(BACKUP_PARTS_IN_FLIGHT)
         .try_collect()
         .await
-}
-
-/// Returns the size of this part of the snapshot, the object to upload to `path`, and the object's hash.
-async fn read_part(
-    snapshot: Arc<SnapshotHandle>,
-    number: usize,
-    key: Option<Key>,
-    path: Path,
-) -> Result<(u64, Bytes, String), Error> {
-    let read = background::run(move || {
-        let offset = number as u64 * BACKUP_PART_BYTES;
-        let content = snapshot.read_at(offset, BACKUP_PART_BYTES as usize)?;
-        let bytes = content.len() as u64;
-        let object = match key {
-            None => content.into(),
-            Some(key) => key.encrypt(&path, &content)?,
-        };
-        let sha256 = sha256_hex(&object);
-        Ok((bytes, object, sha256))
-    });
-    read.await?
 }
 
 /// Returns the manifest without its parts and checksum.

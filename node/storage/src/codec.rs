@@ -212,11 +212,11 @@ pub fn put_entry(entry: &Entry, out: &mut impl BufMut) {
     out.put_slice(&body);
 }
 
-/// Decodes an entry. Its payload shares the memory of `from`.
+/// Decodes the next entry of a shipped segment. Its payload shares the memory of `from`.
 pub fn get_entry(from: &mut Bytes) -> Result<Entry, CodecError> {
     let head = EntryHead::decode(&from[..])?;
     from.advance(ENTRY_HEAD_BYTES);
-    need(from, head.body_bytes, "entry")?;
+    need(from, head.body_bytes, "its last entry")?;
     head.entry(from.split_to(head.body_bytes))
 }
 

@@ -7,7 +7,7 @@ use super::ship::{self, End, Source, end};
 use crate::check::{Unfit, check};
 use crate::error::{Access, Error};
 use crate::layout::{Archive, BackupName};
-use crate::list::{State, backups};
+use crate::list::whole;
 use crate::manifest::{Creator, Manifest};
 use crate::progress::Noted;
 use crate::write::{Order, write};
@@ -144,16 +144,6 @@ pub async fn start(
         is_new: true,
         ..Start::behind(end_of(&manifest), gap_from)
     })
-}
-
-/// Returns all complete backups, oldest first.
-async fn whole(archive: &Archive) -> Result<Vec<Manifest>, Error> {
-    let listed = backups(archive).await?.into_iter();
-    let whole = listed.filter_map(|listed| match listed.state {
-        State::Complete(manifest) => Some(*manifest),
-        _ => None,
-    });
-    Ok(whole.collect())
 }
 
 /// Checks the rights first, so that no whole snapshot is cut and sent in vain. Shipping deletes nothing, so the

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
 use limits::{BACKUP_SEGMENT_BYTES_MAX, BACKUP_SEGMENT_HEAD_BYTES_MAX};
-use storage::codec::{self, ENTRY_HEAD_BYTES, EntryHead};
+use storage::codec::{get_entry, put_entry};
 use storage::identity::Lineage;
 use storage::snapshot::Position;
 use storage::store::position;
@@ -70,9 +70,7 @@ pub fn encode(head: &Head, entries: &[Entry]) -> Encoded {
     out.put_u32_le(FORMAT);
     out.put_u32_le(head.len() as u32);
     out.put_slice(&head);
-    entries
-        .iter()
-        .for_each(|entry| codec::put_entry(entry, &mut out));
+    entries.iter().for_each(|entry| put_entry(entry, &mut out));
     let hash = *blake3::hash(&out).as_bytes();
     out.put_slice(&hash);
     Encoded {
@@ -136,14 +134,7 @@ fn decode_entries(mut from: Bytes, head: &Head) -> Result<Vec<Entry>, String> {
     let mut entries = Vec::new();
     let mut before = head.after;
     while !from.is_empty() {
-        let of = EntryHead::decode(&from[..]).map_err(|error| error.to_string())?;
-        from.advance(ENTRY_HEAD_BYTES);
-        if of.body_bytes > from.len() {
-            return Err("its last entry ends early".into());
-        }
-        let entry = of
-            .entry(from.split_to(of.body_bytes))
-            .map_err(|error| error.to_string())?;
+        let entry = get_entry(&mut from).map_err(|error| error.to_string())?;
         let at = position(entry.log_id);
         if at.index != before.index + 1 || at.term < before.term {
             return Err(format!("entry {at:?} follows {before:?}"));

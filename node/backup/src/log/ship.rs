@@ -78,10 +78,7 @@ impl End {
 /// does no harm, because the next steps find the newer segments. `near` is as for `newest`.
 pub async fn end(archive: &Archive, near: u64) -> Result<Option<End>, Error> {
     match newest(archive, near).await? {
-        Some(first_index) => {
-            let segment = read(archive, first_index).await?;
-            Ok(Some(End::of_segment(&segment)))
-        }
+        Some(first_index) => Ok(Some(End::of_segment(&read(archive, first_index).await?))),
         None => Ok(None),
     }
 }
@@ -139,7 +136,9 @@ pub async fn step(archive: &Archive, end: &End, source: &impl Source) -> Result<
     };
     let ours = archive.clone();
     let (head, encoded, entries) = blocking(move || {
-        head.wall_time_ms = wall_time_ms(&entries)?.max(head.wall_time_ms);
+        for entry in &entries {
+            head.wall_time_ms = head.wall_time_ms.max(wall_time_ms_of(entry)?.unwrap_or(0));
+        }
         let mut encoded = encode(&head, &entries);
         if let Some(key) = ours.bucket.keys.newest()? {
             encoded.bytes = key.encrypt(&ours.segment(from), &encoded.bytes)?;
@@ -250,13 +249,4 @@ async fn each(archive: &Archive, from: u64, mut each: impl FnMut(u64)) -> Result
     bucket
         .each(&folder, behind.as_ref(), usize::MAX, look)
         .await
-}
-
-/// Returns the highest wall time of these entries, by the leaders' clocks; 0 if none has a time.
-fn wall_time_ms(entries: &[Entry]) -> Result<u64, Error> {
-    let mut highest = 0;
-    for entry in entries {
-        highest = highest.max(wall_time_ms_of(entry)?.unwrap_or(0));
-    }
-    Ok(highest)
 }
