@@ -143,14 +143,6 @@ impl Shipping {
     }
 }
 
-impl Running {
-    /// Returns the bytes of the log's files after entry `after`, up to and including entry `upto`.
-    fn log_bytes(&self, after: u64, upto: u64) -> u64 {
-        let behind = self.log.bytes_from(upto + 1);
-        self.log.bytes_from(after + 1).saturating_sub(behind)
-    }
-}
-
 /// Ships the entries that this member has applied, as far as its log still has them.
 impl Source for Running {
     async fn committed(&self, from: u64, bytes_max: usize) -> io::Result<Option<Vec<Entry>>> {
@@ -223,7 +215,7 @@ impl Shipper {
             match is_idle {
                 // The entries that wait may already be purged. Then a whole backup must come first, so
                 // shipping does not count as working yet.
-                false => self.place(&at),
+                false => self.tell(|shipped| shipped.place(&at)),
                 true => self.note(&at, None),
             }
             let news = progress.wait_for(|progress| {
@@ -252,7 +244,9 @@ impl Shipper {
             }
             let is_full = |progress: &Progress| {
                 let applied = progress.applied.map_or(0, |applied| applied.index);
-                self.running.log_bytes(at.last.index, applied) >= BACKUP_SEGMENT_BYTES as u64
+                let unapplied = source.log.bytes_from(applied + 1);
+                let unshipped = source.log.bytes_from(at.last.index + 1);
+                unshipped.saturating_sub(unapplied) >= BACKUP_SEGMENT_BYTES as u64
             };
             pause(next_round, &mut progress, is_full).await;
         }
@@ -281,11 +275,6 @@ impl Shipper {
             return Ok(end);
         }
         Err(another_history(archive, end.last))
-    }
-
-    /// Notes the position after which the log continues, and leaves all else as it was.
-    fn place(&self, at: &End) {
-        self.tell(|shipped| shipped.place(at));
     }
 
     /// Notes that everything up to `at` is in the bucket. Later entries have waited since `waits_since` at
