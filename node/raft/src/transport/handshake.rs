@@ -2,7 +2,7 @@
 //! reason that both sides log.
 
 use super::frame::{FrameError, Tag, decode_whole};
-use super::tls::{self, TlsError};
+use super::tls;
 use super::wire::{Hello, Lane, Refuse, RefuseCause, VERSION_MAX, VERSION_MIN, Welcome};
 use super::{Conn, Me};
 use limits::FRAME_BYTES_MAX;
@@ -16,8 +16,6 @@ pub enum HandshakeError {
     RefusedByPeer(Refuse),
     #[error("refused the peer ({cause:?}): {reason}", cause = .0.cause, reason = .0.reason)]
     RefusedPeer(Refuse),
-    #[error(transparent)]
-    Certificate(#[from] TlsError),
 }
 
 /// A dialer that was accepted.

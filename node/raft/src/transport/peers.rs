@@ -57,7 +57,8 @@ pub struct Peers {
     heard: Mutex<BTreeMap<u64, Heard>>,
     led_by: watch::Sender<Option<u64>>,
     beats: Beats,
-    forwards: AtomicU64,
+    /// Each forwarded request holds a clone while it waits for its answer.
+    forwards: Arc<()>,
     /// Requests that wait until this member has applied something.
     awaiting: watch::Sender<usize>,
 }
@@ -82,22 +83,6 @@ impl Beats {
             let missed = u64::try_from(due).unwrap_or(u64::MAX).saturating_sub(1);
             self.missed.fetch_add(missed, Ordering::Relaxed);
         }
-    }
-}
-
-/// Counts a forwarded request while it waits for its answer.
-struct Forwarding<'a>(&'a AtomicU64);
-
-impl<'a> Forwarding<'a> {
-    fn count(forwards: &'a AtomicU64) -> Forwarding<'a> {
-        forwards.fetch_add(1, Ordering::Relaxed);
-        Forwarding(forwards)
-    }
-}
-
-impl Drop for Forwarding<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -133,7 +118,7 @@ impl Peers {
             heard: Mutex::default(),
             led_by: watch::Sender::new(None),
             beats: Beats::default(),
-            forwards: AtomicU64::new(0),
+            forwards: Arc::default(),
             awaiting: watch::Sender::new(0),
         })
     }
@@ -236,7 +221,7 @@ impl Peers {
         request: Bytes,
         deadline: Instant,
     ) -> Result<Bytes, ForwardError> {
-        let _forwarding = Forwarding::count(&self.forwards);
+        let _forwarding = Arc::clone(&self.forwards);
         // The peer counts this time down on its own clock.
         let left = deadline.saturating_duration_since(Instant::now());
         let deadline_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
@@ -254,7 +239,7 @@ impl Peers {
 
     /// Returns the number of forwarded requests that wait for their answers.
     pub fn forwards(&self) -> u64 {
-        self.forwards.load(Ordering::Relaxed)
+        Arc::strong_count(&self.forwards) as u64 - 1
     }
 
     /// Returns the members that answered a heartbeat of this one within `within`, and what they reported.

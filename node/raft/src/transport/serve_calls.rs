@@ -11,7 +11,7 @@ use tokio::task::{AbortHandle, JoinError, JoinSet, yield_now};
 use tokio::time::{Instant, sleep_until};
 
 use super::Conn;
-use super::append::{last_of, outcome_out};
+use super::append::outcome_out;
 use super::frame::{Frame, FrameError, Tag, decode, decode_whole, encoded};
 use super::mux::take_number;
 use super::peers::{PeerEvent, Peers};
@@ -54,7 +54,7 @@ async fn control<R: RaftDoor>(
                 leader_commit: log_id_in(beat.leader_commit),
                 entries: Vec::new(),
             };
-            let (prev, last) = (request.prev_log_id, last_of(&request));
+            let prev = request.prev_log_id;
             let appended = raft.append(request).await?;
             if let (AppendEntriesResponse::Conflict, Some(gone)) = (&appended, prev) {
                 // A heartbeat names the last entry that this member has acknowledged to the leader. No answer
@@ -65,7 +65,7 @@ async fn control<R: RaftDoor>(
             if !matches!(appended, AppendEntriesResponse::HigherVote(_)) {
                 peers.note_led_by(from);
             }
-            let outcome = outcome_out(appended, prev, last);
+            let outcome = outcome_out(appended, prev, prev);
             let facts = raft.facts();
             encoded(tag, &HeartbeatAnswer { outcome, facts })
         }
