@@ -15,12 +15,13 @@ use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::storage::{EntryResponder, RaftStateMachine, Snapshot};
 use openraft::{EntryPayload, RaftSnapshotBuilder};
 
+use super::files::bad;
 use super::snapshot::SnapshotHandle;
 use super::store::{Decoded, Step, Store};
 use super::types::{Entry, LogId, Outcomes, StoredMembership, TypeConfig};
 
 /// Limits on the entries applied under one lock, by count and by bytes. They bound how long readers wait.
-const ENTRIES_A_LOCK: usize = 64;
+pub(super) const ENTRIES_A_LOCK: usize = 64;
 const BYTES_A_LOCK: usize = 256 << 10;
 
 pub struct Machine {
@@ -75,11 +76,10 @@ impl RaftStateMachine<TypeConfig> for Machine {
     /// Returns the newest finished snapshot, or nothing, unless `force` is set. openraft sets `force` only
     /// if a member has purged its log and has no snapshot, and in its conformance suite.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
-        let newest = self.store.snapshots().newest();
-        if !force && newest.is_none() {
-            return None;
-        }
-        let newest = if force { None } else { newest };
+        let newest = match force {
+            true => None,
+            false => Some(self.store.snapshots().newest()?),
+        };
         Some(Builder {
             store: self.store.clone(),
             newest,
@@ -157,12 +157,7 @@ pub(super) fn decode(entry: Entry) -> io::Result<Step> {
         EntryPayload::Blank => Decoded::Blank,
         EntryPayload::Membership(membership) => Decoded::Membership(membership),
         EntryPayload::Normal(bytes) => {
-            let unknown = |what: String| {
-                io::Error::new(
-                    io::ErrorKind::InvalidData,
-                    format!("entry {} cannot be read: {what}", entry.log_id),
-                )
-            };
+            let unknown = |what| bad(format!("entry {} cannot be read: {what}", entry.log_id));
             match postcard::take_from_bytes(&bytes.0) {
                 Ok((commands, [])) => Decoded::Commands(commands),
                 Ok((_, rest)) => {

@@ -11,11 +11,8 @@ use super::background::blocking;
 use super::codec;
 use super::log::disk::Disk;
 use super::log_store::LogStore;
-use super::machine::decode;
+use super::machine::{ENTRIES_A_LOCK, decode};
 use super::store::Store;
-
-/// Number of entries applied under one lock.
-const ENTRIES_A_LOCK: usize = 64;
 
 /// Purges the log up to the newest snapshot. If that is not enough, applies the committed entries and cuts a new
 /// snapshot first. A failed cut is only logged, because Raft may still find room for its first entries.

@@ -11,7 +11,6 @@
 //! - sled frees the memory of replaced data a little with every 128th call. Under 15K tasks/s a member grew by
 //!   2.8 GiB a minute. So each `put` frees what it has replaced.
 
-use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -111,12 +110,6 @@ impl Spill {
             }
         }
         Ok(Some(payload.freeze()))
-    }
-}
-
-impl fmt::Debug for Spill {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("spill")
     }
 }
 

@@ -7,8 +7,6 @@
 
 use std::path::Path;
 
-#[cfg(not(any(test, feature = "testing")))]
-pub use production::take;
 #[cfg(any(test, feature = "testing"))]
 pub use watch::take;
 
@@ -150,17 +148,11 @@ impl Act<'_> {
 }
 
 #[cfg(not(any(test, feature = "testing")))]
-mod production {
-    use std::io;
-
-    use super::{Act, Step};
-
-    #[inline(always)]
-    pub fn take<T>(
-        _: Step,
-        _: Act<'_>,
-        operation: impl FnOnce() -> io::Result<T>,
-    ) -> io::Result<T> {
-        operation()
-    }
+#[inline(always)]
+pub fn take<T>(
+    _: Step,
+    _: Act<'_>,
+    operation: impl FnOnce() -> std::io::Result<T>,
+) -> std::io::Result<T> {
+    operation()
 }

@@ -198,10 +198,7 @@ impl Shared {
 
     fn tell_rules(&self, rules: Option<Arc<AccessRow>>) {
         self.rules.send_if_modified(|before| {
-            let is_same = match (&*before, &rules) {
-                (Some(before), Some(rules)) => Arc::ptr_eq(before, rules),
-                (before, rules) => before.is_none() && rules.is_none(),
-            };
+            let is_same = before.as_ref().map(Arc::as_ptr) == rules.as_ref().map(Arc::as_ptr);
             if !is_same {
                 *before = rules;
             }

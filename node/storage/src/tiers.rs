@@ -24,7 +24,7 @@ use state::row::PayloadFacts;
 const PAYLOAD_BYTES: usize = 64;
 
 /// The payloads of a state. They change together with its rows.
-#[derive(Debug, Clone, Default)]
+#[derive(Clone, Default)]
 pub struct Tiers {
     /// Payloads in memory, by the number of their task.
     fresh: BTreeMap<u64, Bytes>,
@@ -33,7 +33,7 @@ pub struct Tiers {
 }
 
 /// The payloads that are not in memory. A copy stays good while the store goes on.
-#[derive(Debug, Clone, Default)]
+#[derive(Clone, Default)]
 pub struct Cold {
     snapshot: Option<SnapshotHandle>,
     /// Where payloads are put now, and the spill before it. The next snapshot replaces the older one.
