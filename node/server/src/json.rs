@@ -102,18 +102,16 @@ impl<'de> Visitor<'de> for Anything {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
 
     use prost::Message as _;
     use prost_types::field_descriptor_proto::{Label, Type};
-    use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorProto, MessageOptions};
+    use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorProto};
     use serde_json::json;
 
     use super::*;
     use crate::protocol::{self, Message};
-    use limits::BATCH_ITEMS_MAX;
 
-    /// A message of kinds that the protocol does not use yet.
+    /// A message with numbers that have a sign, in each kind of field.
     #[derive(Clone, PartialEq, prost::Message)]
     struct Sample {
         #[prost(sint64, tag = "1")]
@@ -122,8 +120,6 @@ mod tests {
         max: Option<i64>,
         #[prost(sint64, repeated, tag = "3")]
         added: Vec<i64>,
-        #[prost(btree_map = "string, string", tag = "4")]
-        labels: BTreeMap<String, String>,
     }
 
     /// Describes `Sample` as the compiler of `.proto` files does.
@@ -137,26 +133,10 @@ mod tests {
             ..FieldDescriptorProto::default()
         };
         let (one, many) = (Label::Optional, Label::Repeated);
-        let entry = DescriptorProto {
-            name: Some("LabelsEntry".to_owned()),
-            field: vec![
-                field("key", 1, Type::String, one),
-                field("value", 2, Type::String, one),
-            ],
-            options: Some(MessageOptions {
-                map_entry: Some(true),
-                ..MessageOptions::default()
-            }),
-            ..DescriptorProto::default()
-        };
         let max = FieldDescriptorProto {
             oneof_index: Some(0),
             proto3_optional: Some(true),
             ..field("max", 2, Type::Sint64, one)
-        };
-        let labels = FieldDescriptorProto {
-            type_name: Some(".taskstore.v1.Sample.LabelsEntry".to_owned()),
-            ..field("labels", 4, Type::Message, many)
         };
         let message = DescriptorProto {
             name: Some("Sample".to_owned()),
@@ -164,9 +144,7 @@ mod tests {
                 field("by", 1, Type::Sint64, one),
                 max,
                 field("added", 3, Type::Sint64, many),
-                labels,
             ],
-            nested_type: vec![entry],
             ..DescriptorProto::default()
         };
         protocol::message_of(&FileDescriptorProto {
@@ -182,31 +160,27 @@ mod tests {
     }
 
     #[test]
-    fn numbers_with_a_sign_and_maps_are_read_and_written() {
+    fn numbers_with_a_sign_are_read_and_written() {
         let full = Sample {
             by: i64::MIN,
             max: Some(-1),
             added: vec![0, 1, -1, i64::MAX],
-            labels: [("color", "red"), ("größe", ""), ("", "x")]
-                .map(|(name, text)| (name.to_owned(), text.to_owned()))
-                .into(),
         };
         let encoded = full.encode_to_vec();
         let shown = serde_json::to_value(Shown::new(sample(), &encoded, true)).unwrap();
         let expected = json!({
             "by": i64::MIN, "max": -1, "added": [0, 1, -1, i64::MAX],
-            "labels": {"": "x", "color": "red", "größe": ""},
         });
         assert_eq!(shown, expected);
         assert_eq!(sample_of(&shown.to_string()), Ok(full));
         let empty = serde_json::to_value(Shown::new(sample(), &[], true)).unwrap();
-        assert_eq!(empty, json!({"by": 0, "added": [], "labels": {}}));
+        assert_eq!(empty, json!({"by": 0, "added": []}));
     }
 
     #[test]
     fn numbers_with_a_sign_are_read_in_every_form() {
         for form in ["-5", "-5.0", r#""-5""#, r#""-5.0""#, "-0.5e1"] {
-            let read = sample_of(&format!(r#"{{"by": {form}, "max": null, "labels": null}}"#));
+            let read = sample_of(&format!(r#"{{"by": {form}, "max": null}}"#));
             let expected = Sample {
                 by: -5,
                 ..Sample::default()
@@ -221,25 +195,6 @@ mod tests {
                 "{problem}"
             );
         }
-    }
-
-    #[test]
-    fn a_map_holds_each_name_once_and_texts_alone() {
-        for (labels, said) in [
-            (
-                r#"{"a": 1}"#,
-                "labels.a is malformed: invalid type: integer `1`, expected a string",
-            ),
-            (r#"{"a": null}"#, "labels.a is malformed"),
-            (r#"{"a": "1", "b": "", "a": "2"}"#, "a is given twice"),
-            (r#"["a"]"#, "expected an object whose members are strings"),
-        ] {
-            let problem = sample_of(&format!(r#"{{"labels": {labels}}}"#)).unwrap_err();
-            assert!(problem.contains(said), "{problem}");
-        }
-        let many: Vec<String> = (0..3_000).map(|n| format!(r#""{n}":"""#)).collect();
-        let read = sample_of(&format!(r#"{{"labels": {{{}}}}}"#, many.join(",")));
-        assert_eq!(read.unwrap().labels.len(), BATCH_ITEMS_MAX + 1);
     }
 
     #[test]

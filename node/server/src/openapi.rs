@@ -247,7 +247,6 @@ impl Schemas {
             Kind::Signed => json!({"type": "integer", "format": "int64"}),
             Kind::Token => json!({"type": "string", "pattern": "^[0-9]+$"}),
             Kind::Name(names) => json!({"type": "string", "enum": names.all()}),
-            Kind::Map => json!({"type": "object", "additionalProperties": {"type": "string"}}),
             Kind::Message(index) => self.message(protocol::at(*index), part),
         };
         if field.is_list {

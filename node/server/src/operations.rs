@@ -316,10 +316,7 @@ impl Operation {
     /// Returns whether the operation changes one thing and has an answer of a few bytes.
     pub fn is_brief(&self) -> bool {
         let is_short = |field: &protocol::Field| {
-            let is_long = matches!(
-                field.kind,
-                Kind::Bytes { .. } | Kind::Map | Kind::Message(_)
-            );
+            let is_long = matches!(field.kind, Kind::Bytes { .. } | Kind::Message(_));
             !field.is_list && !is_long
         };
         !self.is_read() && self.answer.fields.iter().all(is_short)

@@ -61,13 +61,6 @@ pub struct Field {
     pub is_required: bool,
 }
 
-impl Field {
-    /// Whether the number is a time of the clock, and not a length of time. Comments of the protocol say so first.
-    pub fn is_moment(&self) -> bool {
-        self.about.starts_with("Unix time in milliseconds")
-    }
-}
-
 #[derive(Debug)]
 pub enum Kind {
     Text,
@@ -85,8 +78,6 @@ pub enum Kind {
     Token,
     /// A value of an enum, by its name.
     Name(Names),
-    /// Texts under names of the caller's choice. JSON has them as an object.
-    Map,
     /// The index of a message.
     Message(usize),
 }
@@ -257,7 +248,7 @@ impl Source<'_> {
         before: &[Field],
     ) -> Field {
         let kind = self.kind(field, all, before);
-        let is_list = field.label() == Label::Repeated && !matches!(kind, Kind::Map);
+        let is_list = field.label() == Label::Repeated;
         Field {
             name: field.name().to_owned(),
             camel_name: field.json_name().to_owned(),
@@ -294,33 +285,9 @@ impl Source<'_> {
             Type::Uint64 => Kind::Number { max: u64::MAX },
             Type::Sint64 => Kind::Signed,
             Type::Enum => Kind::Name(self.names(last(field.type_name()))),
-            Type::Message if self.is_map_of_texts(field) => Kind::Map,
             Type::Message => Kind::Message(index(all, field.type_name())),
             other => panic!("{name} is of type {other:?}, which has no JSON form yet"),
         }
-    }
-
-    /// Returns whether the field is a map. Its entries are messages of a type that is described within this
-    /// one.
-    fn is_map_of_texts(&self, field: &FieldDescriptorProto) -> bool {
-        let mut nested = self.message.nested_type.iter();
-        let entry = nested.find(|nested| {
-            let is_map = nested
-                .options
-                .as_ref()
-                .is_some_and(|options| options.map_entry());
-            is_map && nested.name() == last(field.type_name())
-        });
-        let Some(entry) = entry else {
-            return false;
-        };
-        let is_text = |part: &FieldDescriptorProto| part.r#type() == Type::String;
-        assert!(
-            entry.field.iter().all(is_text),
-            "{} is a map of other things than texts, which has no JSON form yet",
-            field.name()
-        );
-        true
     }
 
     fn names(&self, name: &str) -> Names {
@@ -351,7 +318,7 @@ fn index(all: &[Source], type_name: &str) -> usize {
     found.unwrap_or_else(|| panic!("{type_name} is no message of the protocol"))
 }
 
-/// Returns the only message of a file, for tests of kinds that the protocol itself does not have yet.
+/// Returns the only message of a file, for tests of fields that no single message of the protocol has.
 #[cfg(test)]
 pub fn message_of(file: &FileDescriptorProto) -> &'static Message {
     let protocol = Box::leak(Box::new(Protocol::new(std::iter::once(file))));

@@ -5,7 +5,6 @@
 //! both names of a field are known. Unknown members are refused, so that a misspelt one is not silently
 //! ignored.
 
-use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::Deserialize;
@@ -325,10 +324,8 @@ impl<'de> DeserializeSeed<'de> for Item<'_> {
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<(), D::Error> {
         let Item { field, named, out } = self;
-        let index = match field.kind {
-            Kind::Message(index) => index,
-            Kind::Map => return from.deserialize_map(Entries { field, out }),
-            _ => return from.deserialize_any(Scalar { field, out }),
+        let Kind::Message(index) = field.kind else {
+            return from.deserialize_any(Scalar { field, out });
         };
         let mut inner = Vec::new();
         let message = Object {
@@ -362,37 +359,6 @@ impl<'de> Visitor<'de> for Item<'_> {
             }
         }
         while items.next_element::<IgnoredAny>()?.is_some() {}
-        Ok(())
-    }
-}
-
-/// The entries of a map.
-struct Entries<'a> {
-    field: &'static Field,
-    out: &'a mut Vec<u8>,
-}
-
-impl<'de> Visitor<'de> for Entries<'_> {
-    type Value = ();
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an object whose members are strings")
-    }
-
-    /// Keeps one entry more than a request may have, as for a list.
-    fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<(), A::Error> {
-        let mut given = BTreeSet::new();
-        while given.len() <= BATCH_ITEMS_MAX {
-            let Some(name) = members.next_key::<String>()? else {
-                return Ok(());
-            };
-            let text: String = members.next_value()?;
-            self.field.put_entry(&name, &text, self.out);
-            if let Some(name) = given.replace(name) {
-                return Err(A::Error::custom(format!("{name} is given twice")));
-            }
-        }
-        while members.next_entry::<IgnoredAny, IgnoredAny>()?.is_some() {}
         Ok(())
     }
 }

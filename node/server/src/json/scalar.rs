@@ -43,7 +43,6 @@ impl Visitor<'_> for Scalar<'_> {
             Kind::Signed => write!(f, "a whole number from {} to {}", i64::MIN, i64::MAX),
             Kind::Token => f.write_str("a string of decimal digits that fit 64 bits"),
             Kind::Name(names) => write!(f, "one of {}", names.all().join(", ")),
-            Kind::Map => f.write_str("an object whose members are strings"),
             Kind::Message(_) => f.write_str("an object"),
         }
     }
@@ -108,7 +107,7 @@ impl Visitor<'_> for Scalar<'_> {
             Kind::Flag => text.parse::<bool>().ok().map(u64::from),
             Kind::Token => digits(),
             Kind::Name(names) => names.number(text),
-            Kind::Map | Kind::Message(_) => None,
+            Kind::Message(_) => None,
         };
         match number {
             Some(number) => self.put(Value::Number(number)),

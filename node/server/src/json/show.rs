@@ -66,7 +66,7 @@ impl Serialize for Shown<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut object = serializer.serialize_map(None)?;
         for field in &self.of.fields {
-            if field.is_list || matches!(field.kind, Kind::Map) {
+            if field.is_list {
                 object.serialize_entry(&field.name, &Items { of: *self, field })?;
                 continue;
             }
@@ -97,7 +97,7 @@ impl Serialize for Shown<'_> {
     }
 }
 
-/// The values of a list or of a map.
+/// The values of a list.
 struct Items<'a> {
     of: Shown<'a>,
     field: &'static Field,
@@ -113,10 +113,6 @@ impl Serialize for Items<'_> {
         };
         let values = of.values(field);
         match field.kind {
-            Kind::Map => serializer.collect_map(values.filter_map(|value| match value {
-                Value::Bytes(entry) => Some(wire::entry(entry)),
-                Value::Number(_) => None,
-            })),
             Kind::Text | Kind::Bytes { .. } | Kind::Message(_) => {
                 serializer.collect_seq(values.map(item))
             }
@@ -160,8 +156,6 @@ impl Serialize for Item<'_> {
                 Some(name) => serializer.serialize_str(name),
                 None => serializer.serialize_u64(number),
             },
-            // Each value of a map field holds a single entry.
-            Kind::Map => serializer.collect_map([wire::entry(bytes)]),
             Kind::Message(index) => {
                 Shown::new(protocol::at(*index), bytes, self.with_bytes).serialize(serializer)
             }

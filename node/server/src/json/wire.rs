@@ -1,15 +1,9 @@
 //! Fields as protobuf puts them on the wire. The protocol has only numbers, bytes, and messages, which are
 //! bytes.
 
-use std::borrow::Cow;
-
 use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
 
 use crate::protocol::Field;
-
-/// The two fields of a map's entry.
-const ENTRY_NAME: u32 = 1;
-const ENTRY_TEXT: u32 = 2;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Value<'a> {
@@ -43,14 +37,6 @@ fn put(number: u32, value: Value, out: &mut Vec<u8>) {
 }
 
 impl Field {
-    /// Appends an entry of a map.
-    pub fn put_entry(&self, name: &str, text: &str, out: &mut Vec<u8>) {
-        let mut entry = Vec::with_capacity(name.len() + text.len() + 12);
-        put(ENTRY_NAME, Value::Bytes(name.as_bytes()), &mut entry);
-        put(ENTRY_TEXT, Value::Bytes(text.as_bytes()), &mut entry);
-        self.put(Value::Bytes(&entry), out);
-    }
-
     /// Appends a value. Members of a lease are put into one each, which decoding joins.
     pub fn put(&self, value: Value, out: &mut Vec<u8>) {
         let Some(outer) = self.within else {
@@ -60,15 +46,6 @@ impl Field {
         put(self.number, value, &mut inner);
         put(outer, Value::Bytes(&inner), out);
     }
-}
-
-/// Returns the name and the text of a map's entry. A text that is absent is empty.
-pub fn entry(entry: &[u8]) -> (Cow<'_, str>, Cow<'_, str>) {
-    let text = |number| match values(entry, number).last() {
-        Some(Value::Bytes(text)) => String::from_utf8_lossy(text),
-        _ => Cow::default(),
-    };
-    (text(ENTRY_NAME), text(ENTRY_TEXT))
 }
 
 /// Returns the values of a field, in order. A malformed message ends early.
