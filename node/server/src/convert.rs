@@ -95,11 +95,7 @@ pub fn claim(request: v1::ClaimRequest) -> Checked<Request> {
     Ok(Request::Claim { claim, wait_ms })
 }
 
-pub fn extend(request: v1::ExtendRequest) -> Checked<Request> {
-    Ok(one_change(change_of_extend(REQUEST, request)?))
-}
-
-fn change_of_extend(at: Fields, request: v1::ExtendRequest) -> Checked<Command> {
+pub fn extend(at: Fields, request: v1::ExtendRequest) -> Checked<Command> {
     at.fits("progress", request.progress.len(), PROGRESS_BYTES_MAX)?;
     let lease_ms = at.lease_ms(request.lease_ms)?;
     match records::held(at, request.lease)? {
@@ -124,7 +120,7 @@ fn change_of_extend(at: Fields, request: v1::ExtendRequest) -> Checked<Command> 
 }
 
 /// Returns the request for a single change of a lease. Those that members have always had are sent as ever.
-fn one_change(command: Command) -> Request {
+pub fn one_change(command: Command) -> Request {
     match command {
         Command::Write(_) => Request::WriteEach(vec![command]),
         command => Request::Write(command),
@@ -179,11 +175,8 @@ pub fn release(at: Fields, request: v1::ReleaseRequest) -> Checked<Settle> {
     })
 }
 
-pub fn release_one(request: v1::ReleaseRequest) -> Checked<Request> {
-    Ok(one_change(change_of_release(REQUEST, request)?))
-}
-
-fn change_of_release(at: Fields, request: v1::ReleaseRequest) -> Checked<Command> {
+/// Checks the release of a task or of a record.
+pub fn release_any(at: Fields, request: v1::ReleaseRequest) -> Checked<Command> {
     match records::held(at, request.lease.clone())? {
         (namespace, Held::Record { key, token }) => records::release(namespace, key, token),
         _ => Ok(Command::Settle(vec![release(at, request)?])),
@@ -194,8 +187,8 @@ pub fn settle_batch(request: v1::SettleBatchRequest) -> Checked<Request> {
     use v1::settle::Action;
     REQUEST.items("settles", request.settles.len(), BATCH_ITEMS_MAX)?;
     let changes = each("settles", request.settles, |at, item| match item.action {
-        Some(Action::Extend(request)) => change_of_extend(at, request),
-        Some(Action::Release(request)) => change_of_release(at, request),
+        Some(Action::Extend(request)) => extend(at, request),
+        Some(Action::Release(request)) => release_any(at, request),
         _ => Ok(Command::Settle(vec![settle(at, item)?])),
     })?;
     let settles = changes.iter().filter_map(|change| match change {

@@ -59,7 +59,7 @@ macro_rules! operations {
                 &ROW
             }
 
-            fn ask(self, $arrival: Arrival) -> Asked<impl FnOnce(Response) -> Answered<v1::$answer> + Send> {
+            fn ask(self, $arrival: Arrival) -> Asked<impl Reply<v1::$answer>> {
                 let $asked = self;
                 Ok($ask)
             }
@@ -81,7 +81,7 @@ operations! {
     ExtendRequest -> ExtendResponse, Work,
         POST "/v1/namespaces/{namespace}/tasks/{id}:extend",
         POST "/v1/namespaces/{namespace}/records/{key}:extend"
-        => |request, _| (convert::extend(request)?, answer::extend);
+        => |request, _| (convert::one_change(convert::extend(REQUEST, request)?), answer::extend);
     CompleteRequest -> SettleResponse, Work,
         POST "/v1/namespaces/{namespace}/tasks/{id}:complete"
         => |request, _| (convert::one_settle(convert::complete(REQUEST, request)?), answer::settle);
@@ -90,7 +90,7 @@ operations! {
         => |request, _| (convert::one_settle(convert::fail(REQUEST, request)?), answer::settle);
     ReleaseRequest -> SettleResponse, Work,
         POST "/v1/namespaces/{namespace}/tasks/{id}:release"
-        => |request, _| (convert::release_one(request)?, answer::settle);
+        => |request, _| (convert::one_change(convert::release_any(REQUEST, request)?), answer::settle);
     SettleBatchRequest -> SettleBatchResponse, Work,
         POST "/v1/namespaces/{namespace}/tasks:settle"
         => |request, _| (convert::settle_batch(request)?, answer::settle_batch);
@@ -151,79 +151,58 @@ operations! {
         => |request, _| (queues::delete(&request)?, queues::queue);
     GetRecordsRequest -> GetRecordsResponse, Read,
         POST "/v1/namespaces/{namespace}/records:get"
-        => |request, _| (records::get(request)?, records::found);
+        => |request, _| records::get(request)?;
     ListRecordsRequest -> ListRecordsResponse, Read,
         GET "/v1/namespaces/{namespace}/records"
-        => |request, _| {
-            let list = records::list(&request)?;
-            let read = Request::ListRecords(list.clone());
-            let read = convert::read(read, request.min_revision, 0);
-            (read, move |response| records::listed(response, &list))
-        };
+        => |request, _| records::list(request)?;
     WriteRequest -> WriteResponse, Write,
         POST "/v1/namespaces/{namespace}/records:write"
         => |request, arrival| (records::write(request, arrival)?, records::written);
     ChangesRequest -> ChangesResponse, Read,
         GET "/v1/namespaces/{namespace}/records:changes",
         POST "/v1/namespaces/{namespace}/records:changes"
-        => |request, _| (records::changes(request)?, records::changed);
+        => |request, _| records::changes(request)?;
     GetScheduleRequest -> Schedule, Read,
         GET "/v1/namespaces/{namespace}/schedules/{name}"
-        => |request, _| {
-            let asked = schedules::get(&request)?;
-            (Request::ListSchedules(asked.clone()), move |response| schedules::found(response, &asked))
-        };
+        => |request, _| schedules::get(request)?;
     SetScheduleRequest -> Schedule, Manage,
         PUT "/v1/namespaces/{namespace}/schedules/{name}"
-        => |request, arrival| {
-            let namespace = request.namespace.clone();
-            (schedules::set(request, arrival)?, move |response| schedules::was_set(response, &namespace))
-        };
+        => |request, arrival| schedules::set(request, arrival)?;
     DeleteScheduleRequest -> DeleteScheduleResponse, Manage,
         DELETE "/v1/namespaces/{namespace}/schedules/{name}"
-        => |request, _| (schedules::delete(&request)?, schedules::was_deleted);
+        => |request, _| schedules::delete(request)?;
     RunScheduleRequest -> CreateResponse, Manage,
         POST "/v1/namespaces/{namespace}/schedules/{name}:run"
         => |request, _| (schedules::run(request)?, answer::create);
     ListSchedulesRequest -> ListSchedulesResponse, Read,
         GET "/v1/namespaces/{namespace}/schedules"
-        => |request, _| {
-            let asked = schedules::list(&request)?;
-            (Request::ListSchedules(asked.clone()), move |response| schedules::listed(response, &asked))
-        };
+        => |request, _| schedules::list(request)?;
     // Single records have methods in HTTP alone.
     GetRecordRequest -> Record, Read,
         GET "/v1/namespaces/{namespace}/records/{key}"
-        => |request, _| {
-            let (get, key) = single::ask_get(request)?;
-            (get, move |response| single::found(response, &key))
-        };
+        => |request, _| single::get(request)?;
     PutRecordRequest -> RecordWritten, Write,
         PUT "/v1/namespaces/{namespace}/records/{key}" with value
-        => |request, _| {
-            let (put, known) = single::ask_put(request)?;
-            (put, move |response| single::written(response, &known))
-        };
+        => |request, _| single::put(request)?;
     DeleteRecordRequest -> RecordWritten, Write,
         DELETE "/v1/namespaces/{namespace}/records/{key}"
-        => |request, _| {
-            let (delete, known) = single::ask_delete(request)?;
-            (delete, move |response| single::written(response, &known))
-        };
+        => |request, _| single::delete(request)?;
     AcquireRecordRequest -> RecordAcquired, Write,
         POST "/v1/namespaces/{namespace}/records/{key}:acquire"
-        => |request, _| {
-            let (acquire, known, lease_ms) = single::ask_acquire(request)?;
-            (acquire, move |response| single::acquired(response, &known, lease_ms))
-        };
+        => |request, _| single::acquire(request)?;
     ReleaseRecordRequest -> RecordWritten, Write,
         POST "/v1/namespaces/{namespace}/records/{key}:release"
-        => |request, _| (single::ask_release(request)?, single::released);
+        => |request, _| single::release(request)?;
 }
 
 /// A request for the service, with the function that turns the service's response into the answer.
 pub type Asked<F> = Result<(Request, F), Problem>;
 pub type Answered<T> = Result<T, Problem>;
+
+/// Turns the service's response into the answer `A`.
+pub trait Reply<A>: FnOnce(Response) -> Answered<A> + Send {}
+
+impl<A, F: FnOnce(Response) -> Answered<A> + Send> Reply<A> for F {}
 
 /// A request of the protocol.
 pub trait Call: prost::Message + Name + Default + 'static {
@@ -235,8 +214,7 @@ pub trait Call: prost::Message + Name + Default + 'static {
     /// Returns the row of the table.
     fn operation() -> &'static Operation;
 
-    fn ask(self, arrival: Arrival)
-    -> Asked<impl FnOnce(Response) -> Answered<Self::Answer> + Send>;
+    fn ask(self, arrival: Arrival) -> Asked<impl Reply<Self::Answer>>;
 }
 
 pub struct Operation {

@@ -2,13 +2,13 @@
 
 pub mod single;
 
-use taskstore_api::v1::{self, effect::Effect as Asked};
+use taskstore_api::v1;
 
 use super::answer::fitting;
 use super::convert::{self, Arrival, Checked, or_minted, page_size, read, wait_ms};
 use super::creates;
 use super::error::Problem;
-use super::operations::Answered;
+use super::operations::{Answered, Asked, Reply};
 use super::page_token;
 use super::protocol;
 use limits::*;
@@ -19,20 +19,25 @@ use state::record::command::{Condition, Effect, Held, Part, Record, Refused, Wri
 use state::record::effects::{CreateTask, ExtendLease, Release, SettleTask};
 use state::validate::{Fields, Invalid, REQUEST, each};
 
-pub fn get(request: v1::GetRecordsRequest) -> Checked<Request> {
+pub fn get(request: v1::GetRecordsRequest) -> Asked<impl Reply<v1::GetRecordsResponse>> {
     let namespace = REQUEST.name("namespace", &request.namespace)?;
     REQUEST.items("keys", request.keys.len(), WRITE_PARTS_MAX)?;
     let keys = each("keys", &request.keys, |at, key| at.key("", key))?;
     let get = Request::GetRecords { namespace, keys };
-    Ok(read(get, request.min_revision, 0))
+    Ok((read(get, request.min_revision, 0), |response| {
+        let found = records(response)?;
+        Ok(v1::GetRecordsResponse {
+            records: found.records.into_iter().map(record).collect(),
+            revision: found.revision,
+        })
+    }))
 }
 
-/// Returns the list, from which its page tokens are made, too.
-pub fn list(request: &v1::ListRecordsRequest) -> Checked<ListRecords> {
+pub fn list(request: v1::ListRecordsRequest) -> Asked<impl Reply<v1::ListRecordsResponse>> {
     let page_size = page_size(request.page_size)?;
     let mut list = ListRecords {
         namespace: REQUEST.name("namespace", &request.namespace)?,
-        prefix: prefix(request.prefix.clone())?,
+        prefix: REQUEST.text("prefix", request.prefix, KEY_BYTES_MAX)?,
         descending: request.descending,
         page_size,
         after: None,
@@ -40,29 +45,46 @@ pub fn list(request: &v1::ListRecordsRequest) -> Checked<ListRecords> {
     if !request.page_token.is_empty() {
         list.after = Some(page_token::read_key(&request.page_token, &list)?);
     }
-    Ok(list)
+    let ask = read(Request::ListRecords(list.clone()), request.min_revision, 0);
+    Ok((ask, move |response| {
+        let page = records(response)?;
+        let last = page.records.last().filter(|_| page.more);
+        let next_page_token = last.map(|last| page_token::write_key(&last.key, &list));
+        Ok(v1::ListRecordsResponse {
+            next_page_token: next_page_token.unwrap_or_default(),
+            records: page.records.into_iter().map(record).collect(),
+            revision: page.revision,
+        })
+    }))
 }
 
-fn prefix(prefix: String) -> Result<String, Invalid> {
-    REQUEST.text("prefix", prefix, KEY_BYTES_MAX)
-}
-
-pub fn changes(request: v1::ChangesRequest) -> Checked<Request> {
+pub fn changes(request: v1::ChangesRequest) -> Asked<impl Reply<v1::ChangesResponse>> {
     let after_key = match request.after_key.as_str() {
         "" => None,
         key => Some(REQUEST.key("after_key", key)?),
     };
     let ask = ChangesAfter {
         namespace: REQUEST.name("namespace", &request.namespace)?,
-        prefix: prefix(request.prefix)?,
+        prefix: REQUEST.text("prefix", request.prefix, KEY_BYTES_MAX)?,
         after_revision: request.after_revision,
         after_key,
     };
-    let wait_ms = wait_ms(request.wait_ms)?;
-    Ok(Request::Here(Here::Changes {
-        ask,
-        wait_ms,
-        by: None,
+    let (wait_ms, by) = (wait_ms(request.wait_ms)?, None);
+    let changes = Here::Changes { ask, wait_ms, by };
+    Ok((Request::Here(changes), |response| {
+        let found = fitting!(response, Response::Changes(found) => found)?;
+        let changes = found.changes.into_iter().map(|change| v1::Change {
+            record: Some(record(change.record)),
+            removed: change.removed,
+        });
+        Ok(v1::ChangesResponse {
+            changes: changes.collect(),
+            revision: found.revision,
+            more: found.more,
+            last_key: found
+                .last_key
+                .map_or_else(String::new, |key| key.to_string()),
+        })
     }))
 }
 
@@ -128,6 +150,7 @@ fn condition(at: Fields, condition: v1::Condition, namespace: &Name) -> Checked<
 }
 
 fn effect(at: Fields, effect: v1::Effect, namespace: &Name, arrival: Arrival) -> Checked<Effect> {
+    use v1::effect::Effect as Asked;
     match effect.effect {
         Some(Asked::Create(create)) => {
             let task = create
@@ -239,41 +262,6 @@ pub fn release(namespace: Name, key: Key, token: Token) -> Checked<Command> {
 
 fn records(response: Response) -> Answered<Records> {
     fitting!(response, Response::Records(records) => records)
-}
-
-pub fn found(response: Response) -> Answered<v1::GetRecordsResponse> {
-    let found = records(response)?;
-    Ok(v1::GetRecordsResponse {
-        records: found.records.into_iter().map(record).collect(),
-        revision: found.revision,
-    })
-}
-
-pub fn listed(response: Response, list: &ListRecords) -> Answered<v1::ListRecordsResponse> {
-    let page = records(response)?;
-    let last = page.records.last().filter(|_| page.more);
-    let next_page_token = last.map(|last| page_token::write_key(&last.key, list));
-    Ok(v1::ListRecordsResponse {
-        next_page_token: next_page_token.unwrap_or_default(),
-        records: page.records.into_iter().map(record).collect(),
-        revision: page.revision,
-    })
-}
-
-pub fn changed(response: Response) -> Answered<v1::ChangesResponse> {
-    let found = fitting!(response, Response::Changes(found) => found)?;
-    let changes = found.changes.into_iter().map(|change| v1::Change {
-        record: Some(record(change.record)),
-        removed: change.removed,
-    });
-    Ok(v1::ChangesResponse {
-        changes: changes.collect(),
-        revision: found.revision,
-        more: found.more,
-        last_key: found
-            .last_key
-            .map_or_else(String::new, |key| key.to_string()),
-    })
 }
 
 fn outcome(response: Response) -> Answered<Result<Written, Refused>> {

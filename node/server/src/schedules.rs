@@ -7,7 +7,7 @@ use super::answer::fitting;
 use super::convert::{Arrival, Checked, or_minted, page_size};
 use super::creates;
 use super::error::{Case, Problem};
-use super::operations::Answered;
+use super::operations::{Answered, Asked, Reply};
 use super::page_token;
 use limits::*;
 use service::request::{ListSchedules, Request, Response, Schedules};
@@ -18,34 +18,54 @@ use state::schedule::command::{Change, Set};
 use state::schedule::row::ScheduleRow;
 use state::validate::REQUEST;
 
-/// Returns a request for the list that begins at the name of the schedule. The first item is the schedule, if there is
-/// one.
-pub fn get(request: &v1::GetScheduleRequest) -> Checked<ListSchedules> {
+/// Asks for the list that begins at the name of the schedule. The first item is the schedule, if there is one.
+pub fn get(request: v1::GetScheduleRequest) -> Asked<impl Reply<v1::Schedule>> {
     let (namespace, name) = names(&request.namespace, &request.name)?;
-    Ok(ListSchedules {
+    let list = ListSchedules {
         namespace,
         from: name.to_string(),
         page_size: 1,
-    })
+    };
+    Ok((Request::ListSchedules(list), move |response| {
+        match page(response)?
+            .schedules
+            .first()
+            .filter(|row| row.name == name)
+        {
+            Some(row) => Ok(shown(&request.namespace, row)),
+            None => Err(Rejection::ScheduleNotFound { name }.into()),
+        }
+    }))
 }
 
-/// Returns the request for a page. The token of the next page is made from the same value.
-pub fn list(request: &v1::ListSchedulesRequest) -> Checked<ListSchedules> {
+pub fn list(request: v1::ListSchedulesRequest) -> Asked<impl Reply<v1::ListSchedulesResponse>> {
     let page_size = page_size(request.page_size)?;
     let namespace = REQUEST.name("namespace", &request.namespace)?;
-    Ok(ListSchedules {
+    let list = ListSchedules {
         from: match request.page_token.as_str() {
             "" => String::new(),
             token => page_token::read_name(token, &namespace)?,
         },
-        namespace,
+        namespace: namespace.clone(),
         page_size,
-    })
+    };
+    Ok((Request::ListSchedules(list), move |response| {
+        let Schedules { schedules, next } = page(response)?;
+        let schedules = schedules.iter().map(|row| shown(namespace.as_str(), row));
+        let next = next.map(|next| page_token::write_name(&next, &namespace));
+        Ok(v1::ListSchedulesResponse {
+            schedules: schedules.collect(),
+            next_page_token: next.unwrap_or_default(),
+        })
+    }))
 }
 
-pub fn delete(request: &v1::DeleteScheduleRequest) -> Checked<Request> {
+pub fn delete(request: v1::DeleteScheduleRequest) -> Asked<impl Reply<v1::DeleteScheduleResponse>> {
     let (namespace, name) = names(&request.namespace, &request.name)?;
-    Ok(change(Change::Delete { namespace, name }))
+    Ok((change(Change::Delete { namespace, name }), |response| {
+        let deleted = changed(response)?.is_some();
+        Ok(v1::DeleteScheduleResponse { deleted })
+    }))
 }
 
 pub fn run(request: v1::RunScheduleRequest) -> Checked<Request> {
@@ -57,7 +77,7 @@ pub fn run(request: v1::RunScheduleRequest) -> Checked<Request> {
     })
 }
 
-pub fn set(request: v1::SetScheduleRequest, arrival: Arrival) -> Checked<Request> {
+pub fn set(request: v1::SetScheduleRequest, arrival: Arrival) -> Asked<impl Reply<v1::Schedule>> {
     let (namespace, name) = names(&request.namespace, &request.name)?;
     REQUEST.name("queue", &request.queue)?;
     let task = request.task.unwrap_or_default();
@@ -72,12 +92,17 @@ pub fn set(request: v1::SetScheduleRequest, arrival: Arrival) -> Checked<Request
         ..Default::default()
     };
     next_tick(&schedule, arrival.now_ms, arrival.now_ms)?;
-    Ok(change(Change::Set(Set {
+    let set = Set {
         namespace,
         name,
         definition: schedule.encode_to_vec().into(),
         next_ms: 0,
-    })))
+    };
+    Ok((change(Change::Set(set)), move |response| {
+        let missing = || Problem::new(Case::Internal, "the store has set no schedule");
+        let row = changed(response)?.ok_or_else(missing)?;
+        Ok(shown(&request.namespace, &row))
+    }))
 }
 
 fn check_template(task: &v1::NewTask, arrival: Arrival) -> Checked<()> {
@@ -111,44 +136,8 @@ fn page(response: Response) -> Answered<Schedules> {
     fitting!(response, Response::Schedules(page) => page)
 }
 
-pub fn found(response: Response, asked: &ListSchedules) -> Answered<v1::Schedule> {
-    let first = page(response)?.schedules.into_iter().next();
-    match first.filter(|row| row.name.as_str() == asked.from) {
-        Some(row) => Ok(shown(asked.namespace.as_str(), &row)),
-        None => {
-            let name = Name::parse(&asked.from).expect("the request was made from a name");
-            Err(Rejection::ScheduleNotFound { name }.into())
-        }
-    }
-}
-
-pub fn listed(response: Response, asked: &ListSchedules) -> Answered<v1::ListSchedulesResponse> {
-    let page = page(response)?;
-    let rows = page.schedules.iter();
-    let next = page.next.as_ref();
-    Ok(v1::ListSchedulesResponse {
-        schedules: rows
-            .map(|row| shown(asked.namespace.as_str(), row))
-            .collect(),
-        next_page_token: next.map_or_else(String::new, |next| {
-            page_token::write_name(next, &asked.namespace)
-        }),
-    })
-}
-
 fn changed(response: Response) -> Answered<Option<ScheduleRow>> {
     fitting!(response, Response::Outcome(Outcome::Schedule(row)) => row?)
-}
-
-pub fn was_set(response: Response, namespace: &str) -> Answered<v1::Schedule> {
-    let row = changed(response)?;
-    let row = row.ok_or_else(|| Problem::new(Case::Internal, "the store has set no schedule"))?;
-    Ok(shown(namespace, &row))
-}
-
-pub fn was_deleted(response: Response) -> Answered<v1::DeleteScheduleResponse> {
-    let deleted = changed(response)?.is_some();
-    Ok(v1::DeleteScheduleResponse { deleted })
 }
 
 fn shown(namespace: &str, row: &ScheduleRow) -> v1::Schedule {

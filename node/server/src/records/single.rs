@@ -8,7 +8,7 @@ use super::{outcome, record, records, whole};
 use crate::answer;
 use crate::convert::{self, Checked, read, wait_ms};
 use crate::error::{Case, Problem};
-use crate::operations::Answered;
+use crate::operations::{Answered, Asked, Reply};
 use service::request::{Request, Response};
 use state::id::{Key, Token};
 use state::record::command::{Condition, Effect, Held};
@@ -16,7 +16,7 @@ use state::record::effects::{Acquire, Delete, Put};
 use state::validate::REQUEST;
 
 /// A record as its caller knows it.
-pub struct Known {
+struct Known {
     key: Key,
     /// The token of the caller's lease, or 0.
     lease_token: u64,
@@ -61,16 +61,22 @@ fn key(key: &str) -> Checked<Key> {
     Ok(REQUEST.key("key", key)?)
 }
 
-pub fn ask_get(request: v1::GetRecordRequest) -> Checked<(Request, Key)> {
+pub fn get(request: v1::GetRecordRequest) -> Asked<impl Reply<v1::Record>> {
     let key = key(&request.key)?;
     let get = Request::GetRecords {
         namespace: REQUEST.name("namespace", &request.namespace)?,
         keys: vec![key.clone()],
     };
-    Ok((read(get, request.min_revision, 0), key))
+    Ok((read(get, request.min_revision, 0), move |response| {
+        let found = records(response)?.records.pop();
+        found.map(record).ok_or_else(|| {
+            Problem::new(Case::RecordNotFound, format!("there is no record {key}"))
+                .fact("key", &key)
+        })
+    }))
 }
 
-pub fn ask_put(request: v1::PutRecordRequest) -> Checked<(Request, Known)> {
+pub fn put(request: v1::PutRecordRequest) -> Asked<impl Reply<v1::RecordWritten>> {
     let put = v1::Put {
         key: request.key,
         value: request.value,
@@ -84,10 +90,10 @@ pub fn ask_put(request: v1::PutRecordRequest) -> Checked<(Request, Known)> {
         if_revision: request.if_revision,
         wait_ms: 0,
     };
-    single.ask(put.key.clone(), Effect::Put(put))
+    single.ask(put.key.clone(), Effect::Put(put)).map(written)
 }
 
-pub fn ask_delete(request: v1::DeleteRecordRequest) -> Checked<(Request, Known)> {
+pub fn delete(request: v1::DeleteRecordRequest) -> Asked<impl Reply<v1::RecordWritten>> {
     let key = key(&request.key)?;
     let effect = Effect::Delete(Delete { key: key.clone() });
     let single = Single {
@@ -97,11 +103,10 @@ pub fn ask_delete(request: v1::DeleteRecordRequest) -> Checked<(Request, Known)>
         if_revision: request.if_revision,
         wait_ms: 0,
     };
-    single.ask(key, effect)
+    single.ask(key, effect).map(written)
 }
 
-/// Returns the length of the lease, too.
-pub fn ask_acquire(request: v1::AcquireRecordRequest) -> Checked<(Request, Known, u64)> {
+pub fn acquire(request: v1::AcquireRecordRequest) -> Asked<impl Reply<v1::RecordAcquired>> {
     let acquire = v1::Acquire {
         key: request.key,
         holder: request.holder,
@@ -118,27 +123,34 @@ pub fn ask_acquire(request: v1::AcquireRecordRequest) -> Checked<(Request, Known
         wait_ms: request.wait_ms,
     };
     let (write, known) = single.ask(acquire.key.clone(), Effect::Acquire(acquire))?;
-    Ok((write, known, lease_ms))
+    Ok((write, move |response: Response| {
+        let (response, more) = response.parts();
+        let lease_token = done(response, &known)?;
+        // Below feature level 3 the store does not say what is left of the lease, and what was asked for stands for it.
+        if more.is_empty() {
+            return Ok(v1::RecordAcquired {
+                lease_token,
+                lease_ms,
+            });
+        }
+        let acquired = v1::RecordAcquired::default();
+        answer::one(answer::with_more(iter::once(acquired), more)?)
+    }))
 }
 
-pub fn ask_release(request: v1::ReleaseRecordRequest) -> Checked<Request> {
+pub fn release(request: v1::ReleaseRecordRequest) -> Asked<impl Reply<v1::RecordWritten>> {
     let lease = v1::Lease {
         namespace: request.namespace,
         key: key(&request.key)?.to_string(),
         lease_token: request.lease_token,
         ..Default::default()
     };
-    convert::release_one(v1::ReleaseRequest {
-        lease: Some(lease),
-        delay_ms: 0,
-    })
-}
-
-pub fn found(response: Response, key: &Key) -> Answered<v1::Record> {
-    let found = records(response)?.records.pop();
-    found.map(record).ok_or_else(|| {
-        Problem::new(Case::RecordNotFound, format!("there is no record {key}")).fact("key", key)
-    })
+    let (lease, delay_ms) = (Some(lease), 0);
+    let release = convert::release_any(REQUEST, v1::ReleaseRequest { lease, delay_ms })?;
+    Ok((convert::one_change(release), |response| {
+        let revision = answer::settle(response)?.revision;
+        Ok(v1::RecordWritten { revision })
+    }))
 }
 
 /// Returns the revision of the write, or what stood in its way.
@@ -166,26 +178,9 @@ fn done(response: Response, known: &Known) -> Answered<u64> {
     })
 }
 
-pub fn written(response: Response, known: &Known) -> Answered<v1::RecordWritten> {
-    let revision = done(response, known)?;
-    Ok(v1::RecordWritten { revision })
-}
-
-/// Below feature level 3 the store does not say what is left of the lease, and `asked_ms` stands for it.
-pub fn acquired(response: Response, known: &Known, asked_ms: u64) -> Answered<v1::RecordAcquired> {
-    let (response, more) = response.parts();
-    let lease_token = done(response, known)?;
-    if more.is_empty() {
-        return Ok(v1::RecordAcquired {
-            lease_token,
-            lease_ms: asked_ms,
-        });
-    }
-    let acquired = v1::RecordAcquired::default();
-    answer::one(answer::with_more(iter::once(acquired), more)?)
-}
-
-pub fn released(response: Response) -> Answered<v1::RecordWritten> {
-    let revision = answer::settle(response)?.revision;
-    Ok(v1::RecordWritten { revision })
+fn written((write, known): (Request, Known)) -> (Request, impl Reply<v1::RecordWritten>) {
+    (write, move |response| {
+        let revision = done(response, &known)?;
+        Ok(v1::RecordWritten { revision })
+    })
 }
