@@ -46,25 +46,6 @@ enum Asked {
     Sqs,
 }
 
-impl Asked {
-    fn of(request: &Request) -> Asked {
-        let path = request.uri().path();
-        match Protocol::of(request.headers()) {
-            Protocol::Grpc => Asked::Grpc(Operation::of_grpc(path)),
-            Protocol::Http => Asked::Http(route(request.method(), path)),
-            Protocol::Sqs => Asked::Sqs,
-        }
-    }
-
-    fn operation(&self) -> Option<&'static Operation> {
-        match self {
-            Asked::Grpc(operation) => *operation,
-            Asked::Http(found) => Some(found.as_ref().ok()?.operation),
-            Asked::Sqs => None,
-        }
-    }
-}
-
 impl Front {
     /// Answers a request. Every answer names the incarnation of this member.
     pub async fn answer(self: Arc<Self>, request: Request) -> Response {
@@ -72,16 +53,18 @@ impl Front {
         let is_http1 = request.version() < Version::HTTP_2;
         let protocol = Protocol::of(request.headers());
         let admitted = incarnation::admit(self.incarnation, request.headers());
-        let mut response = match admitted.and_then(|()| self.sites.admit(&request)) {
+        let answered = match admitted.and_then(|()| self.sites.admit(&request)) {
             Ok(()) if protocol == Protocol::Grpc && request.uri().path() == frames::PATH => {
                 stream::connect(&self, request)
             }
-            Ok(()) => {
-                let answered = self.admitted(request).await;
-                answered.unwrap_or_else(|problem| refusal(protocol, problem))
-            }
-            Err(problem) => refusal(protocol, problem),
+            Ok(()) => self.admitted(protocol, request).await,
+            Err(problem) => Err(problem),
         };
+        let mut response = answered.unwrap_or_else(|problem| match protocol {
+            Protocol::Grpc => Status::from(problem).into_http(),
+            Protocol::Http => problem.into_response(),
+            Protocol::Sqs => sqs::refusal(problem),
+        });
         let headers = response.headers_mut();
         headers.insert(INCARNATION_HEADER, self.incarnation.into());
         // A member that stops ends HTTP/1 connections with their next answer. Closing an idle one could cut off a
@@ -96,9 +79,18 @@ impl Front {
         }
     }
 
-    async fn admitted(&self, request: Request) -> Result<Response, Problem> {
-        let asked = Asked::of(&request);
-        let operation = asked.operation();
+    async fn admitted(&self, protocol: Protocol, request: Request) -> Result<Response, Problem> {
+        let path = request.uri().path();
+        let asked = match protocol {
+            Protocol::Grpc => Asked::Grpc(Operation::of_grpc(path)),
+            Protocol::Http => Asked::Http(route(request.method(), path)),
+            Protocol::Sqs => Asked::Sqs,
+        };
+        let operation = match &asked {
+            Asked::Grpc(operation) => *operation,
+            Asked::Http(Ok(found)) => Some(found.operation),
+            Asked::Http(Err(_)) | Asked::Sqs => None,
+        };
         let connection = OfConnection::of(&request);
         self.unread.admit(operation, &connection)?;
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD)
@@ -125,8 +117,7 @@ impl Front {
         held.check()?;
         let (head, bytes) = answered?.into_parts();
         let room = self.unread.take(bytes.len(), is_read, &connection)?;
-        let is_grpc = Protocol::of(&head.headers) == Protocol::Grpc;
-        let trailers = is_grpc.then(|| grpc::trailers(&Status::ok("")));
+        let trailers = (protocol == Protocol::Grpc).then(|| grpc::trailers(&Status::ok("")));
         let answer = Answer::new(bytes, room, trailers);
         Ok(Response::from_parts(head, Body::new(answer)))
     }
@@ -181,7 +172,7 @@ async fn whole(response: Response) -> Result<http::Response<Bytes>, Problem> {
 
 /// What a request speaks, by its headers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Protocol {
+enum Protocol {
     Grpc,
     Http,
     Sqs,
@@ -195,14 +186,5 @@ impl Protocol {
             false if sqs::is_asked(headers) => Protocol::Sqs,
             false => Protocol::Http,
         }
-    }
-}
-
-/// Returns an error in the caller's protocol.
-pub fn refusal(protocol: Protocol, problem: Problem) -> Response {
-    match protocol {
-        Protocol::Grpc => Status::from(problem).into_http(),
-        Protocol::Http => problem.into_response(),
-        Protocol::Sqs => sqs::refusal(problem),
     }
 }

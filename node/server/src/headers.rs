@@ -89,20 +89,10 @@ fn revision(etag: &str) -> Option<u64> {
     etag.strip_prefix('"')?.strip_suffix('"')?.parse().ok()
 }
 
-/// What an ETag promises of two answers that have the same.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Strength {
-    /// The answers are equal, byte by byte.
-    Strong,
-    /// The answers show the same change of the record.
-    Weak,
-}
-
-pub fn etag(revision: u64, strength: Strength) -> HeaderValue {
-    let etag = match strength {
-        Strength::Strong => format!("\"{revision}\""),
-        Strength::Weak => format!("W/\"{revision}\""),
-    };
+/// Answers with the same ETag are equal byte by byte. If it is weak, they only show the same change of the record.
+pub fn etag(revision: u64, is_weak: bool) -> HeaderValue {
+    let weak = if is_weak { "W/" } else { "" };
+    let etag = format!("{weak}\"{revision}\"");
     HeaderValue::from_str(&etag).expect("digits in quotes are a valid header")
 }
 

@@ -14,7 +14,7 @@ use taskstore_api::v1;
 
 use super::calls::{Calls, Patience};
 use super::error::{Case, Problem};
-use super::headers::{self, Strength};
+use super::headers;
 use super::json::{self, Shown};
 use super::openapi;
 use super::operations::{Content, Operation, Route};
@@ -64,17 +64,34 @@ pub async fn answer(
         },
     };
     headers::put(operation.request, &head.headers, &mut asked)?;
-    let wants = Wants::of(operation, &asked);
+    let number = |field: &Field| json::last_number(&asked, field.number);
+    let is_raw = raw(operation).is_some_and(|raw| number(raw) != 0);
+    // Where a request can choose a view, only the full one has payloads and results.
+    let view = operation.request.field("view").map(number);
+    let with_bytes = view.is_none_or(|view| view == v1::View::Full as u64);
     let answer = (operation.serve)(calls, asked.into(), patience).await?;
+    let shown = || match operation.answer.field("value").filter(|_| is_raw) {
+        Some(value) => {
+            let value = json::last_bytes(&answer, value.number).to_vec();
+            respond(StatusCode::OK, "application/octet-stream", value.into())
+        }
+        None => {
+            let shown = Shown::new(operation.answer, &answer, with_bytes);
+            let json = serde_json::to_vec(&shown).expect("answers hold nothing that JSON cannot");
+            respond(status(operation, &answer), "application/json", json.into())
+        }
+    };
     let Some(revision) = revision_of_record(operation, route) else {
-        return Ok(wants.response(operation, &answer));
+        return Ok(shown());
     };
     let revision = json::last_number(&answer, revision.number);
-    let etag = headers::etag(revision, wants.strength(operation));
+    // The lease, which only JSON shows, changes without the revision.
+    let is_weak = !is_raw && operation.answer.field("lease_ms").is_some();
+    let etag = headers::etag(revision, is_weak);
     let is_known = may_be_known(operation, route) && headers::is_known(revision, &head.headers);
     let mut response = match is_known {
         true => StatusCode::NOT_MODIFIED.into_response(),
-        false => wants.response(operation, &answer),
+        false => shown(),
     };
     response.headers_mut().insert(ETAG, etag);
     Ok(response)
@@ -96,56 +113,6 @@ pub fn may_be_known(operation: &Operation, route: &Route) -> bool {
 /// Returns the field of a request that asks for a value alone, if the operation has one.
 pub fn raw(operation: &Operation) -> Option<&'static Field> {
     operation.request.field("raw")
-}
-
-/// The form of an answer.
-enum Wants {
-    Json {
-        /// Whether the answer has payloads and results.
-        with_bytes: bool,
-    },
-    /// The value of a record alone.
-    Raw,
-}
-
-impl Wants {
-    fn of(operation: &Operation, asked: &[u8]) -> Wants {
-        let number =
-            |field: Option<&Field>| field.map(|field| json::last_number(asked, field.number));
-        let view = number(operation.request.field("view"));
-        match number(raw(operation)) {
-            Some(1..) => Wants::Raw,
-            // Where a request can choose a view, only the full one has bytes.
-            _ => Wants::Json {
-                with_bytes: view.is_none_or(|view| view == v1::View::Full as u64),
-            },
-        }
-    }
-
-    /// Returns what the revision of a record says about this form of it. The lease, which only JSON shows, changes
-    /// without the revision.
-    fn strength(&self, operation: &Operation) -> Strength {
-        match self {
-            Wants::Json { .. } if operation.answer.field("lease_ms").is_some() => Strength::Weak,
-            _ => Strength::Strong,
-        }
-    }
-
-    fn response(self, operation: &Operation, answer: &[u8]) -> Response {
-        match (self, operation.answer.field("value")) {
-            (Wants::Raw, Some(value)) => {
-                let value = json::last_bytes(answer, value.number).to_vec();
-                respond(StatusCode::OK, "application/octet-stream", value.into())
-            }
-            (wants, _) => {
-                let with_bytes = !matches!(wants, Wants::Json { with_bytes: false });
-                let shown = Shown::new(operation.answer, answer, with_bytes);
-                let json =
-                    serde_json::to_vec(&shown).expect("answers hold nothing that JSON cannot");
-                respond(status(operation, answer), "application/json", json.into())
-            }
-        }
-    }
 }
 
 /// Returns 201 for an answer that says that nothing existed before.
@@ -202,12 +169,8 @@ pub async fn read_body(name: &str, bytes_max: usize, body: Body) -> Result<Bytes
 }
 
 fn respond(status: StatusCode, content_type: &'static str, body: Body) -> Response {
-    let mut response = Response::new(body);
-    *response.status_mut() = status;
-    response
-        .headers_mut()
-        .insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
-    response
+    let content_type = HeaderValue::from_static(content_type);
+    (status, [(CONTENT_TYPE, content_type)], body).into_response()
 }
 
 /// Takes the body out of an answer to HEAD, and leaves its length.

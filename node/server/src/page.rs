@@ -1,12 +1,12 @@
 //! The page for people: files that are compiled into the program and that ask the HTTP API for everything they show.
 
 use axum::body::Body;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use http::header::{
     ACCEPT, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, LOCATION, REFERRER_POLICY, VARY,
     X_CONTENT_TYPE_OPTIONS,
 };
-use http::{HeaderMap, HeaderName, Method, Request, StatusCode};
+use http::{HeaderMap, Method, Request, StatusCode};
 
 use super::error::Problem;
 use super::route::{is_served_by, not_allowed};
@@ -47,11 +47,7 @@ pub fn answer(request: &Request<Body>) -> Option<Result<Response, Problem>> {
     }
     Some(Ok(match found {
         // A relative address is right behind a proxy that adds a prefix, too.
-        None => respond(
-            StatusCode::FOUND,
-            &[(LOCATION, "ui/"), (VARY, "accept")],
-            "",
-        ),
+        None => (StatusCode::FOUND, [(LOCATION, "ui/"), (VARY, "accept")]).into_response(),
         Some((_, content_type, text)) => {
             let headers = [
                 (CONTENT_TYPE, *content_type),
@@ -61,7 +57,7 @@ pub fn answer(request: &Request<Body>) -> Option<Result<Response, Problem>> {
                 // A browser would show the page of the version before.
                 (CACHE_CONTROL, "no-cache"),
             ];
-            respond(StatusCode::OK, &headers, text)
+            (headers, Body::from(*text)).into_response()
         }
     }))
 }
@@ -69,13 +65,4 @@ pub fn answer(request: &Request<Body>) -> Option<Result<Response, Problem>> {
 fn wants_html(headers: &HeaderMap) -> bool {
     let accepted = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
     accepted.is_some_and(|accepted| accepted.contains("text/html"))
-}
-
-fn respond(status: StatusCode, headers: &[(HeaderName, &str)], text: &'static str) -> Response {
-    let mut response = Response::builder().status(status);
-    for (name, value) in headers {
-        response = response.header(name, *value);
-    }
-    let response = response.body(Body::from(text));
-    response.expect("the headers above are valid")
 }

@@ -30,7 +30,7 @@ use super::bodies::Held;
 use super::callers::Token;
 use super::connection::{OfConnection, Share};
 use super::error::{Case, Problem};
-use super::front::{Front, Protocol, refusal};
+use super::front::Front;
 use super::grpc;
 use super::unread::{Answer, PIECE_BYTES, Room};
 use limits::{STREAM_CALLS_MAX, STREAM_REFUSALS_MAX, STREAM_REQUEST_BYTES_MAX, STREAMS_MAX};
@@ -41,17 +41,14 @@ const MESSAGE_BYTES_MAX: usize = STREAM_REQUEST_BYTES_MAX + (1 << 10);
 const RETRY_MS: u64 = 50;
 
 /// Agrees to a stream, and begins to serve it.
-pub fn connect(front: &Arc<Front>, request: Request) -> Response {
-    let headers = request.headers();
-    let admitted = grpc::refuse_idempotency_key(headers);
-    if let Err(problem) = admitted.and_then(|()| grpc::refuse_compression(headers)) {
-        return refusal(Protocol::Grpc, problem);
-    }
+pub fn connect(front: &Arc<Front>, request: Request) -> Result<Response, Problem> {
+    grpc::refuse_idempotency_key(request.headers())?;
+    grpc::refuse_compression(request.headers())?;
     let connection = OfConnection::of(&request);
     let Some(stream) = connection.begin_stream() else {
         // With this code, callers make their calls one by one.
         let detail = format!("over the bound: {STREAMS_MAX} streams on one connection");
-        return refusal(Protocol::Grpc, Problem::new(Case::FeatureNotActive, detail));
+        return Err(Problem::new(Case::FeatureNotActive, detail));
     };
     let (answers, ready) = mpsc::channel(STREAM_CALLS_MAX + STREAM_REFUSALS_MAX);
     let talk = Talk {
@@ -71,7 +68,7 @@ pub fn connect(front: &Arc<Front>, request: Request) -> Response {
     if let Ok(store_id) = front.calls.store_id().parse() {
         headers.insert(STORE_HEADER, store_id);
     }
-    response
+    Ok(response)
 }
 
 /// What goes out on the stream.
