@@ -28,6 +28,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use tokio::sync::{mpsc, oneshot};
@@ -79,6 +80,7 @@ impl Claims {
             proposer,
             parked: Parked::default(),
             promises: Promises::default(),
+            in_flight: FuturesUnordered::new(),
             proposed: HashMap::new(),
             next_id: 0,
             parked_count: Arc::default(),
@@ -157,6 +159,7 @@ struct Room {
     proposer: Proposer,
     parked: Parked,
     promises: Promises,
+    in_flight: FuturesUnordered<BoxFuture<'static, InFlight>>,
     /// The number of entries in flight for each claim id.
     proposed: HashMap<ClaimKey, u32>,
     next_id: u64,
@@ -171,29 +174,26 @@ impl Room {
     ) {
         let mut role = self.consensus.watch_role();
         let state = self.state.clone();
-        let mut in_flight: FuturesUnordered<Flight> = FuturesUnordered::new();
         let mut sweep = tokio::time::interval(SWEEP_EVERY);
         loop {
             let next_deadline = self.parked.next_deadline();
             tokio::select! {
                 waiter = arriving.recv() => {
                     let Some(waiter) = waiter else { return };
-                    self.admit(waiter, &mut in_flight);
+                    self.admit(waiter);
                     while let Ok(waiter) = arriving.try_recv() {
-                        self.admit(waiter, &mut in_flight);
+                        self.admit(waiter);
                     }
                 }
-                Some((queue, tasks)) = expected.recv() => {
-                    self.send_early(&queue, tasks, &mut in_flight);
-                }
-                Some(done) = in_flight.next(), if !in_flight.is_empty() => {
-                    self.land(done, &mut in_flight);
+                Some((queue, tasks)) = expected.recv() => self.send_early(&queue, tasks),
+                Some(done) = self.in_flight.next(), if !self.in_flight.is_empty() => {
+                    self.land(done);
                     // The claims of one entry are answered together.
-                    while let Some(Some(done)) = in_flight.next().now_or_never() {
-                        self.land(done, &mut in_flight);
+                    while let Some(Some(done)) = self.in_flight.next().now_or_never() {
+                        self.land(done);
                     }
                 }
-                gained = state.next_gained() => self.dispatch(gained, &mut in_flight),
+                gained = state.next_gained() => self.dispatch(gained),
                 changed = role.changed() => {
                     if changed.is_err() { return }
                     if !self.leads() {
@@ -213,7 +213,7 @@ impl Room {
 
     /// Gives a repeated claim the tasks that it already holds. A new claim takes available tasks or is
     /// parked.
-    fn admit(&mut self, waiter: Waiter, in_flight: &mut FuturesUnordered<Flight>) {
+    fn admit(&mut self, waiter: Waiter) {
         if !self.leads() {
             return waiter.turn_away(Miss::NotHere);
         }
@@ -225,14 +225,14 @@ impl Room {
             .read(|state| state.holds_claim(&claim.namespace, &claim.claim_id));
         // The log keeps the order, so this claim gets the same tasks as the one before it.
         if held || self.proposed.contains_key(waiter.call.claim()) {
-            self.launch(id, waiter, None, in_flight);
+            self.launch(id, waiter, None);
             return;
         }
-        self.send_or_park(id, waiter, in_flight);
+        self.send_or_park(id, waiter);
     }
 
     /// Proposes a claim if one of its queues has a task for it. Otherwise the claim waits for one, if it may.
-    fn send_or_park(&mut self, id: u64, waiter: Waiter, in_flight: &mut FuturesUnordered<Flight>) {
+    fn send_or_park(&mut self, id: u64, waiter: Waiter) {
         let claim = &waiter.claim;
         let ready = claim.queues.iter().find_map(|queue| {
             let key = (claim.namespace.clone(), queue.clone());
@@ -240,7 +240,7 @@ impl Room {
             (tasks > 0).then_some((tasks, key))
         });
         if let Some((tasks, queue)) = ready {
-            self.send(id, waiter, queue, (tasks, false), in_flight);
+            self.send(id, waiter, queue, (tasks, false));
         } else if waiter.deadline <= Instant::now() {
             waiter.answer(Vec::new(), false);
         } else if self.parked.count() >= WAITERS_MAX {
@@ -261,59 +261,34 @@ impl Room {
     }
 
     /// Proposes the claims that have waited longest for these queues, as far as there are tasks for them.
-    fn dispatch(
-        &mut self,
-        queues: impl IntoIterator<Item = QueueKey>,
-        in_flight: &mut FuturesUnordered<Flight>,
-    ) {
+    fn dispatch(&mut self, queues: impl IntoIterator<Item = QueueKey>) {
         for key in queues {
-            loop {
-                let tasks = self.unpromised(&key);
-                let Some(id) = self.parked.first_for(&key).filter(|_| tasks > 0) else {
-                    break;
-                };
-                self.send_for(id, key.clone(), (tasks, false), in_flight);
+            while let tasks @ 1.. = self.unpromised(&key)
+                && let Some((id, waiter)) = self.parked.take_first(&key)
+            {
+                self.send(id, waiter, key.clone(), (tasks, false));
             }
         }
     }
 
     /// Proposes the claims that have waited longest for a queue behind a command that will create tasks in it.
-    fn send_early(
-        &mut self,
-        queue: &QueueKey,
-        mut tasks: u64,
-        in_flight: &mut FuturesUnordered<Flight>,
-    ) {
+    fn send_early(&mut self, queue: &QueueKey, mut tasks: u64) {
         while tasks > 0
             && self.promises.may_be_early(queue)
-            && let Some(id) = self.parked.first_for(queue)
+            && let Some((id, waiter)) = self.parked.take_first(queue)
         {
-            tasks -= self.send_for(id, queue.clone(), (tasks, true), in_flight);
+            tasks -= self.send(id, waiter, queue.clone(), (tasks, true));
         }
     }
 
-    /// Proposes a parked claim for a queue with so many tasks, which may still be on their way. Returns how many are
-    /// promised to it.
-    fn send_for(
-        &mut self,
-        id: u64,
-        queue: QueueKey,
-        (tasks, is_early): (u64, bool),
-        in_flight: &mut FuturesUnordered<Flight>,
-    ) -> u64 {
-        let waiter = self.parked.remove(id);
-        waiter.map_or(0, |waiter| {
-            self.send(id, waiter, queue, (tasks, is_early), in_flight)
-        })
-    }
-
+    /// Proposes a claim for a queue with so many tasks, which may still be on their way. Returns how many are promised
+    /// to it.
     fn send(
         &mut self,
         id: u64,
         waiter: Waiter,
         queue: QueueKey,
         (tasks, is_early): (u64, bool),
-        in_flight: &mut FuturesUnordered<Flight>,
     ) -> u64 {
         if waiter.reply.is_closed() {
             return 0;
@@ -324,31 +299,25 @@ impl Room {
         }
         let tasks = tasks.min(u64::from(waiter.claim.tasks_max));
         let promise = self.promises.make(queue, tasks, is_early);
-        self.launch(id, waiter, Some(promise), in_flight);
+        self.launch(id, waiter, Some(promise));
         tasks
     }
 
     /// Proposes the parked claims with the same id as a call that got tasks. They get the same ones.
-    fn launch_others(&mut self, call: &Call, in_flight: &mut FuturesUnordered<Flight>) {
+    fn launch_others(&mut self, call: &Call) {
         if call.is_only() {
             return;
         }
         for (id, waiter) in self.parked.take_same(call.claim()) {
-            self.launch(id, waiter, None, in_flight);
+            self.launch(id, waiter, None);
         }
     }
 
-    fn launch(
-        &mut self,
-        id: u64,
-        waiter: Waiter,
-        promise: Option<Promise>,
-        in_flight: &mut FuturesUnordered<Flight>,
-    ) {
+    fn launch(&mut self, id: u64, waiter: Waiter, promise: Option<Promise>) {
         let proposed = self.proposer.propose(Command::Claim(waiter.claim.clone()));
         let claim = waiter.call.claim().clone();
         *self.proposed.entry(claim).or_default() += 1;
-        let flight: Flight = Box::pin(async move {
+        let flight = Box::pin(async move {
             let outcome = match proposed {
                 Ok(outcome) => match outcome.await {
                     Ok(outcome) => outcome.map_err(Miss::from),
@@ -363,17 +332,17 @@ impl Room {
                 outcome,
             }
         });
-        in_flight.push(flight);
+        self.in_flight.push(flight);
     }
 
     /// Answers a claim whose entry is applied, and lets others have what it did not take.
-    fn land(&mut self, done: InFlight, in_flight: &mut FuturesUnordered<Flight>) {
+    fn land(&mut self, done: InFlight) {
         let queue = done.promise.as_ref().map(|promise| promise.queue.clone());
-        self.settle_flight(done, in_flight);
-        self.dispatch(queue, in_flight);
+        self.settle_flight(done);
+        self.dispatch(queue);
     }
 
-    fn settle_flight(&mut self, done: InFlight, in_flight: &mut FuturesUnordered<Flight>) {
+    fn settle_flight(&mut self, done: InFlight) {
         if let Some(proposed) = self.proposed.get_mut(done.waiter.call.claim()) {
             *proposed -= 1;
             if *proposed == 0 {
@@ -387,12 +356,12 @@ impl Room {
         match done.outcome {
             Ok(Outcome::Claimed(tasks)) => {
                 if !tasks.is_empty() {
-                    self.launch_others(&done.waiter.call, in_flight);
+                    self.launch_others(&done.waiter.call);
                 }
                 let may_wait = tasks.is_empty() && done.waiter.deadline > Instant::now();
                 match may_wait && self.leads() {
                     // Another queue of the claim may have got a task meanwhile.
-                    true => self.send_or_park(done.id, done.waiter, in_flight),
+                    true => self.send_or_park(done.id, done.waiter),
                     false if may_wait => done.waiter.turn_away(Miss::NotHere),
                     false => done.waiter.answer(tasks, true),
                 }
@@ -418,8 +387,6 @@ impl Room {
         }
     }
 }
-
-type Flight = std::pin::Pin<Box<dyn std::future::Future<Output = InFlight> + Send>>;
 
 async fn sleep_until(deadline: Option<Instant>) {
     if let Some(deadline) = deadline {

@@ -43,9 +43,10 @@ impl Parked {
         Some(waiter)
     }
 
-    /// Returns the claim that has waited longest for a queue.
-    pub fn first_for(&self, queue: &QueueKey) -> Option<u64> {
-        self.by_queue.get(queue)?.first().copied()
+    /// Removes the claim that has waited longest for a queue.
+    pub fn take_first(&mut self, queue: &QueueKey) -> Option<(u64, Waiter)> {
+        let id = *self.by_queue.get(queue)?.first()?;
+        Some((id, self.remove(id)?))
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
