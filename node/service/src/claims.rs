@@ -37,9 +37,9 @@ pub use self::granted::Granted;
 use self::granted::{Call, Calls, ClaimKey};
 use self::parked::Parked;
 use self::promises::{Promise, Promises};
-use super::Miss;
 use super::proposer::{Proposer, overloaded};
 use super::request::Error;
+use super::{Miss, writes};
 use limits::WAITERS_MAX;
 use raft::consensus::{Consensus, Role};
 use state::command::{Claim, Claimed, Command, Outcome};
@@ -319,10 +319,7 @@ impl Room {
         *self.proposed.entry(claim).or_default() += 1;
         let flight = Box::pin(async move {
             let outcome = match proposed {
-                Ok(outcome) => match outcome.await {
-                    Ok(outcome) => outcome.map_err(Miss::from),
-                    Err(_) => Err(Miss::Unknown("the member is stopping".into())),
-                },
+                Ok(outcome) => writes::answer(outcome.await),
                 Err(error) => Err(Miss::Final(error)),
             };
             InFlight {

@@ -124,7 +124,7 @@ impl Service {
 
     async fn lead(&self, whole: &Request, deadline: Instant) -> Result<Response, Miss> {
         let (request, by) = whole.content();
-        match request {
+        let outcome = match request {
             Request::Write(Command::Act(act)) => self.act(act.clone(), by, deadline).await,
             Request::Write(Command::Schedule(change)) => {
                 self.change_schedule(change.clone(), by, deadline).await
@@ -135,10 +135,10 @@ impl Service {
             },
             Request::Claim { claim, wait_ms } => {
                 let claimed = self.claim(claim.clone(), *wait_ms, deadline).await?;
-                Ok(self.with_more(claimed))
+                return Ok(self.with_more(claimed));
             }
             Request::WriteRecords { write, wait_ms } => {
-                self.write_records(write, *wait_ms, by, deadline).await
+                return self.write_records(write, *wait_ms, by, deadline).await;
             }
             Request::DeleteQueue {
                 namespace,
@@ -153,12 +153,13 @@ impl Service {
                 name,
                 id,
             } => self.run_schedule(namespace, name, id, by, deadline).await,
-            Request::WriteEach(commands) => self.write_each(commands, by, deadline).await,
+            Request::WriteEach(commands) => return self.write_each(commands, by, deadline).await,
             _ => {
                 self.confirm(deadline).await?;
-                Ok(self.with_more(self.read(whole).await?))
+                return Ok(self.with_more(self.read(whole).await?));
             }
-        }
+        };
+        outcome.map(Response::Outcome)
     }
 
     /// Serves a request for a member that takes this one for the leader.
@@ -171,7 +172,8 @@ impl Service {
         match (self.consensus.role(), request, command) {
             (Role::Follows { .. }, ..) => Err(Miss::NotHere),
             (_, Request::Write(command), Some(encoded)) => {
-                self.write_forwarded(command, encoded, deadline).await
+                let outcome = self.write_forwarded(command, encoded, deadline).await;
+                outcome.map(Response::Outcome)
             }
             _ => self.lead(request, deadline).await,
         }

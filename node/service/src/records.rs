@@ -92,32 +92,31 @@ impl Service {
                 ..write.clone()
             });
             let command = called(command, by);
-            let answer = self.write(&command, deadline).await?;
-            match &answer {
+            match self.write(&command, deadline).await? {
                 // Another write was faster.
-                Response::Outcome(Outcome::Written(Ok(written))) if waits && !written.done => {}
-                _ => return Ok(self.acquired(write, answer)),
+                Outcome::Written(Ok(written)) if waits && !written.done => {}
+                outcome => return Ok(self.acquired(write, outcome)),
             }
         }
     }
 
     /// Adds what is left of the lease to the outcome of a write that only acquires a record. A copy of an earlier write
     /// finds less left than it asks for, or nothing.
-    fn acquired(&self, write: &Write, answer: Response) -> Response {
-        let ([Effect::Acquire(acquire)], Response::Outcome(Outcome::Written(Ok(written)))) =
-            (&write.effects[..], &answer)
+    fn acquired(&self, write: &Write, outcome: Outcome) -> Response {
+        let ([Effect::Acquire(acquire)], Outcome::Written(Ok(written))) =
+            (&write.effects[..], &outcome)
         else {
-            return answer;
+            return Response::Outcome(outcome);
         };
         if !written.done || self.gate.level() < more::LEVEL {
-            return answer;
+            return Response::Outcome(outcome);
         }
         let acquired = v1::RecordAcquired {
             lease_token: written.revision,
             lease_ms: self.lease_left(&write.namespace, &acquire.key, written.revision),
         };
         Response::More {
-            of: Box::new(answer),
+            of: Box::new(Response::Outcome(outcome)),
             more: vec![more::encoded(&acquired)],
         }
     }
@@ -130,11 +129,8 @@ impl Service {
         deadline: Instant,
     ) -> Result<Response, Miss> {
         let writes = commands.iter().map(|command| async {
-            let answer = self.write(&called(command.clone(), by), deadline).await?;
-            match answer {
-                Response::Outcome(outcome) => Ok(self.extended(command, outcome)),
-                _ => Err(Miss::Unknown("the answer does not fit the command".into())),
-            }
+            let outcome = self.write(&called(command.clone(), by), deadline).await?;
+            Ok(self.extended(command, outcome))
         });
         let outcomes = futures::future::join_all(writes).await;
         let is_partly_done = outcomes.iter().any(Result::is_ok);

@@ -11,13 +11,13 @@ use taskstore_api::v1;
 
 use self::next_tick::next_tick;
 use super::leading::called;
-use super::request::{Error, ListSchedules, Response, Schedules};
+use super::request::{Error, ListSchedules, Schedules};
 use super::{Miss, Service};
 use limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX, CALL_MS_MAX};
 use raft::consensus::Role;
 use state::State;
 use state::access::{Caller, Right};
-use state::command::{Command, CreateTasks, Extras, NewTask, Rejection};
+use state::command::{Command, CreateTasks, Extras, NewTask, Outcome, Rejection};
 use state::creates;
 use state::id::{Name, TaskId};
 use state::schedule::command::{Change, Tick};
@@ -71,7 +71,7 @@ impl Service {
         mut change: Change,
         by: Option<&Caller>,
         deadline: Instant,
-    ) -> Result<Response, Miss> {
+    ) -> Result<Outcome, Miss> {
         if let Change::Set(set) = &mut change {
             let now_ms = self.clock.stamp().ok_or(Miss::NotHere)?.wall_time_ms;
             set.next_ms = after(&schedule(&set.definition), now_ms, now_ms);
@@ -88,7 +88,7 @@ impl Service {
         id: &TaskId,
         by: Option<&Caller>,
         deadline: Instant,
-    ) -> Result<Response, Miss> {
+    ) -> Result<Outcome, Miss> {
         self.confirm(deadline).await?;
         let row = self.state.read(|state| {
             for right in [Right::Manage, Right::Create] {

@@ -31,7 +31,7 @@ impl Service {
         &self,
         command: &Command,
         deadline: Instant,
-    ) -> Result<Response, Miss> {
+    ) -> Result<Outcome, Miss> {
         let outcome = self.begin(command, None, deadline).await?;
         match tokio::time::timeout_at(deadline.into(), outcome).await {
             Ok(outcome) => answer(outcome),
@@ -46,7 +46,7 @@ impl Service {
         command: &Command,
         encoded: Bytes,
         deadline: Instant,
-    ) -> Result<Response, Miss> {
+    ) -> Result<Outcome, Miss> {
         answer(self.begin(command, Some(encoded), deadline).await?.await)
     }
 
@@ -94,34 +94,31 @@ impl Service {
         mut act: Act,
         by: Option<&Caller>,
         deadline: Instant,
-    ) -> Result<Response, Miss> {
-        // How many tasks the entries so far have changed, and where the next entry begins.
-        let mut done: Option<(u64, u64)> = None;
+    ) -> Result<Outcome, Miss> {
+        // How many tasks the entries so far have changed, and where the next entry begins: 0 before the first.
+        let (mut tasks, mut next_after_seq) = (0, 0);
         loop {
             let command = called(Command::Act(act.clone()), by);
-            let answer = self.write(&command, deadline).await;
-            let (tasks, next_after_seq) = match (answer, done) {
-                (
-                    Ok(Response::Outcome(Outcome::ActedOnAll {
-                        tasks,
-                        next_after_seq,
-                    })),
-                    _,
-                ) => (done.map_or(0, |(before, _)| before) + tasks, next_after_seq),
+            match self.write(&command, deadline).await {
+                Ok(Outcome::ActedOnAll {
+                    tasks: more,
+                    next_after_seq: next,
+                }) => (tasks, next_after_seq) = (tasks + more, next),
                 // The error alone would say that nothing was done.
-                (Err(_), Some((tasks, next_after_seq))) => {
-                    return Ok(acted_on_all(tasks, next_after_seq));
-                }
-                (answer, _) => return answer,
-            };
+                Err(_) if next_after_seq != 0 => break,
+                answer => return answer,
+            }
             if next_after_seq == 0 || Instant::now() + ACT_MARGIN >= deadline {
-                return Ok(acted_on_all(tasks, next_after_seq));
+                break;
             }
             if let Some(filter) = act.target.filter_mut() {
                 filter.after_seq = next_after_seq;
             }
-            done = Some((tasks, next_after_seq));
         }
+        Ok(Outcome::ActedOnAll {
+            tasks,
+            next_after_seq,
+        })
     }
 
     /// Deletes a queue: its tasks first, in several entries if they are many, and then its rules.
@@ -130,7 +127,7 @@ impl Service {
         (namespace, queue): (&Name, &Name),
         with_tasks: bool,
         deadline: Instant,
-    ) -> Result<Response, Miss> {
+    ) -> Result<Outcome, Miss> {
         self.confirm(deadline).await?;
         let unfinished = |state: &State| state.unfinished(namespace, queue);
         let tasks = self.state.read(unfinished);
@@ -156,30 +153,22 @@ impl Service {
             action: Action::Delete,
         };
         self.act(delete, None, deadline).await?;
-        let mut answer = None;
-        for change in [
-            RulesChange::Rules(Encoded::default()),
-            RulesChange::Paused(false),
-        ] {
-            let set = SetRules {
+        let set = |change| {
+            Command::SetRules(SetRules {
                 namespace: namespace.clone(),
                 queue: queue.clone(),
                 change,
-            };
-            answer = Some(self.write(&Command::SetRules(set), deadline).await?);
-        }
-        Ok(answer.expect("the queue has changed twice"))
+            })
+        };
+        let no_rules = set(RulesChange::Rules(Encoded::default()));
+        self.write(&no_rules, deadline).await?;
+        self.write(&set(RulesChange::Paused(false)), deadline).await
     }
 
     /// Proposes an internal command, never a client's, and waits for its outcome.
     pub async fn propose(&self, command: Command, deadline: Instant) -> Result<Outcome, Error> {
-        match self.write(&command, deadline).await {
-            Ok(Response::Outcome(outcome)) => Ok(outcome),
-            Ok(_) => Err(Error::OutcomeUnknown {
-                reason: "the answer does not fit the command".into(),
-            }),
-            Err(miss) => Err(miss.into_error()),
-        }
+        let outcome = self.write(&command, deadline).await;
+        outcome.map_err(Miss::into_error)
     }
 
     pub(super) async fn claim(
@@ -225,17 +214,9 @@ impl Service {
     }
 }
 
-fn acted_on_all(tasks: u64, next_after_seq: u64) -> Response {
-    Response::Outcome(Outcome::ActedOnAll {
-        tasks,
-        next_after_seq,
-    })
-}
-
-fn answer(outcome: Result<Result<Outcome, ProposeError>, RecvError>) -> Result<Response, Miss> {
-    match outcome {
-        Ok(Ok(outcome)) => Ok(Response::Outcome(outcome)),
-        Ok(Err(error)) => Err(error.into()),
-        Err(_) => Err(Miss::Unknown("the member is stopping".into())),
-    }
+/// Reads what the proposer has answered.
+pub(super) fn answer(
+    outcome: Result<Result<Outcome, ProposeError>, RecvError>,
+) -> Result<Outcome, Miss> {
+    Ok(outcome.map_err(|_| Miss::Unknown("the member is stopping".into()))??)
 }
