@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::access::{Caller, Right};
-use super::command::{Command, Entry, Lease, Outcome};
+use super::command::{Command, Entry, Lease, Outcome, Settle};
 use super::encoded::Encoded;
 use super::id::{Name, Token};
 use super::record::index::RecordIndex;
@@ -159,7 +159,8 @@ impl State {
                 let settled = settles.into_iter().map(|settle| {
                     let Lease { namespace, id, .. } = &settle.lease;
                     self.check_task(by, Right::Work, namespace, id)?;
-                    self.run(settle)
+                    let plan = settle.check(self)?;
+                    Ok(Settle::act(self, plan))
                 });
                 Outcome::Settled(settled.collect())
             }

@@ -10,6 +10,9 @@
 //!                state: tables (persistent maps, copied in O(1), hashed)
 //!                       index (orders and look-ups, rebuilt from the tables)
 //! ```
+//!
+//! Creates, settles and extends have two parts: `check` decides and changes nothing, `act` does what was decided and
+//! cannot fail. So a write can check several of them before the first acts.
 
 pub mod access;
 mod apply;
@@ -28,7 +31,6 @@ mod raise;
 pub mod record;
 mod rewrite;
 pub mod row;
-mod rule;
 pub mod schedule;
 pub mod table;
 pub mod tables;

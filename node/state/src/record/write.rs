@@ -19,7 +19,6 @@ use super::remembered::{Answer, WriteRow, id_of};
 use crate::State;
 use crate::command::{Extend, Rejection, Settle, TaskState};
 use crate::id::Key;
-use crate::rule::Rule;
 use crate::task::create::{CreatePlan, CreateTask, InQueue, Room};
 use crate::task::tie::Together;
 use limits::WRITE_BYTES_MAX;

@@ -10,7 +10,6 @@ use super::row::ScheduleRow;
 use crate::State;
 use crate::command::{Action, Limit, Outcome, Rejection, TaskState};
 use crate::id::{Name, TaskId};
-use crate::task::act::ActOn;
 use limits::SCHEDULE_RETRY_MS;
 
 impl State {
@@ -112,13 +111,8 @@ impl State {
         let found = self.get(namespace, &id);
         let has_failed = found.is_some_and(|task| task.state == TaskState::Retryable);
         if has_failed && self.feature_level() >= 5 {
-            let run = ActOn {
-                namespace,
-                id,
-                action: Action::Run,
-            };
             // Such a task can always be run.
-            let _ = self.run(run);
+            let _ = self.act_on(namespace, id, Action::Run);
         }
     }
 

@@ -5,16 +5,9 @@ use crate::State;
 use crate::access::{Caller, Right};
 use crate::command::{Act, Action, Filter, Outcome, Rejection, Settled, Target, TaskState};
 use crate::id::{Name, TaskId};
-use crate::rule::Rule;
 use limits::LIST_SCAN_ROWS_MAX;
 
-pub struct ActOn<'a> {
-    pub namespace: &'a Name,
-    pub id: TaskId,
-    pub action: Action,
-}
-
-pub enum ActPlan {
+enum ActPlan {
     /// The task stands as wanted: this may be a retry.
     Stands(Settled),
     /// Makes a waiting task available. `anew`: as if it had never been tried.
@@ -31,21 +24,11 @@ pub enum ActPlan {
     },
 }
 
-impl Rule for ActOn<'_> {
-    type Plan = ActPlan;
-    type Answer = Settled;
-
-    fn check(self, state: &State) -> Result<ActPlan, Rejection> {
-        match state.task(self.namespace, &self.id) {
-            Some(row) => plan(row, self.action),
-            None => Err(Rejection::TaskNotFound { id: self.id }),
-        }
-    }
-
-    fn act(state: &mut State, plan: ActPlan) -> Settled {
+impl ActPlan {
+    fn act(self, state: &mut State) -> Settled {
         let now = state.now();
         let revision = state.revision();
-        let stands = match plan {
+        let stands = match self {
             ActPlan::Stands(settled) => return settled,
             ActPlan::Run { seq, anew } => {
                 let children = state.tables.parents.get(&seq).map_or(0, |row| row.children);
@@ -129,41 +112,44 @@ impl Filter {
 
 impl State {
     pub(crate) fn act(&mut self, by: Option<&Caller>, act: Act) -> Outcome {
-        let Act {
-            namespace,
-            target,
-            action,
-        } = act;
-        match target {
+        let (namespace, action) = (&act.namespace, act.action);
+        match act.target {
             Target::Ids(ids) => {
-                let namespace = &namespace;
                 let acted = ids.into_iter().map(|id| {
                     self.check_task(by, Right::Manage, namespace, &id)?;
-                    self.run(ActOn {
-                        namespace,
-                        id,
-                        action,
-                    })
+                    self.act_on(namespace, id, action)
                 });
                 Outcome::Acted(acted.collect())
             }
-            Target::Filter(filter) => self.act_on_all(&namespace, (&filter, &[]), action),
+            Target::Filter(filter) => self.act_on_all(namespace, &filter, &[], action),
             Target::Labelled(filter, labels) => {
-                self.act_on_all(&namespace, (&filter, &labels), action)
+                self.act_on_all(namespace, &filter, &labels, action)
             }
         }
+    }
+
+    pub(crate) fn act_on(
+        &mut self,
+        namespace: &Name,
+        id: TaskId,
+        action: Action,
+    ) -> Result<Settled, Rejection> {
+        let row = self.task(namespace, &id);
+        let row = row.ok_or(Rejection::TaskNotFound { id })?;
+        Ok(plan(row, action)?.act(self))
     }
 
     fn act_on_all(
         &mut self,
         namespace: &Name,
-        (filter, labels): (&Filter, &[String]),
+        filter: &Filter,
+        labels: &[String],
         action: Action,
     ) -> Outcome {
         let (plans, next_after_seq) = self.plan_all(namespace, filter, labels, action);
         let tasks = plans.len() as u64;
         for plan in plans {
-            ActOn::act(self, plan);
+            plan.act(self);
         }
         Outcome::ActedOnAll {
             tasks,

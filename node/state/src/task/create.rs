@@ -10,7 +10,6 @@ use super::unique::KeyRow;
 use crate::access::Caller;
 use crate::command::{CreateTasks, Created, Extras, Limit, NewTask, Rejection, TaskState};
 use crate::id::{Name, TaskId};
-use crate::rule::Rule;
 use crate::{PayloadEffect, State};
 use limits::{ATTEMPTS_DEFAULT_FIRST, ID_AGE_MS_MAX};
 
@@ -52,11 +51,8 @@ pub struct Room {
     pub queues: usize,
 }
 
-impl Rule for CreateTask<'_> {
-    type Plan = CreatePlan;
-    type Answer = Created;
-
-    fn check(self, state: &State) -> Result<CreatePlan, Rejection> {
+impl CreateTask<'_> {
+    pub fn check(self, state: &State) -> Result<CreatePlan, Rejection> {
         let CreateTask {
             namespace,
             queue,
@@ -130,7 +126,7 @@ impl Rule for CreateTask<'_> {
         })
     }
 
-    fn act(state: &mut State, plan: CreatePlan) -> Created {
+    pub fn act(state: &mut State, plan: CreatePlan) -> Created {
         let (queue, task, extras, replaced) = match plan {
             CreatePlan::Stands(created) => return created,
             CreatePlan::New {
@@ -212,14 +208,16 @@ impl State {
     ) -> Vec<Result<Created, Rejection>> {
         let created = create.tasks.into_iter().map(|(task, extras)| {
             self.check_parent(by, &create.namespace, extras.tie.parent.as_ref())?;
-            self.run(CreateTask {
+            let create = CreateTask {
                 namespace: &create.namespace,
                 queue: &create.queue,
                 task,
                 extras,
                 takes_any,
                 together: &Together::default(),
-            })
+            };
+            let plan = create.check(self)?;
+            Ok(CreateTask::act(self, plan))
         });
         created.collect()
     }

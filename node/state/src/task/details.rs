@@ -11,7 +11,6 @@ use super::row::TaskRow;
 use super::settle::SettlePlan;
 use crate::State;
 use crate::command::{Limit, Rejection, Settle, SettleAction};
-use crate::rule::Rule;
 use limits::{DETAILS_BYTES_BESIDE, LABEL_BYTES_BESIDE};
 
 /// Persisted as postcard, so a new field that decides takes a new feature level.

@@ -1,6 +1,6 @@
 //! The rules of tasks and queues.
 
-pub(super) mod act;
+mod act;
 pub(super) mod available;
 pub mod carried;
 mod change;

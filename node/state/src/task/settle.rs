@@ -9,7 +9,6 @@ use crate::access::{Caller, Right};
 use crate::clocks::Now;
 use crate::command::{Extend, Lease, Rejection, Settle, SettleAction, Settled, TaskState};
 use crate::id::Token;
-use crate::rule::Rule;
 use limits::{ERROR_BYTES_CROWDED, ERROR_BYTES_DISCARDED_CROWDED, NOT_BEFORE_AHEAD_MS_MAX};
 
 /// The waits between the attempts of a task.
@@ -51,11 +50,8 @@ pub enum SettlePlan {
     },
 }
 
-impl Rule for Settle {
-    type Plan = SettlePlan;
-    type Answer = Settled;
-
-    fn check(self, state: &State) -> Result<SettlePlan, Rejection> {
+impl Settle {
+    pub(crate) fn check(self, state: &State) -> Result<SettlePlan, Rejection> {
         let Settle { lease, action } = self;
         let row = state.leased(&lease)?;
         // A discarded task accepts only a late completion.
@@ -73,7 +69,7 @@ impl Rule for Settle {
             .ok_or(Rejection::LeaseLost { id: lease.id })
     }
 
-    fn act(state: &mut State, plan: SettlePlan) -> Settled {
+    pub(crate) fn act(state: &mut State, plan: SettlePlan) -> Settled {
         let (seq, action) = match plan {
             SettlePlan::Before(settled) => return settled,
             SettlePlan::Now { seq, action } => (seq, action),
@@ -119,12 +115,8 @@ pub struct ExtendPlan {
     lease_ms: u64,
 }
 
-impl Rule for Extend {
-    type Plan = ExtendPlan;
-    /// The lease now held, in milliseconds from this entry.
-    type Answer = u64;
-
-    fn check(self, state: &State) -> Result<ExtendPlan, Rejection> {
+impl Extend {
+    pub(crate) fn check(self, state: &State) -> Result<ExtendPlan, Rejection> {
         let row = state.leased(&self.lease)?;
         let is_over = row.state() == TaskState::Discarded;
         // Another task may have started since the lease ran out, and taken the last place that the queue has.
@@ -149,7 +141,8 @@ impl Rule for Extend {
         })
     }
 
-    fn act(state: &mut State, plan: ExtendPlan) -> u64 {
+    /// Returns the lease now held, in milliseconds from this entry.
+    pub(crate) fn act(state: &mut State, plan: ExtendPlan) -> u64 {
         let ExtendPlan { seq, lease_ms } = plan;
         let now_ms = state.tables.meta.lease_time_ms;
         let until_ms = now_ms.saturating_add(lease_ms);

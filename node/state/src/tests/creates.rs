@@ -1,7 +1,6 @@
 //! Create: once by id, refused when old or full.
 
 use super::super::command::{Extras, Rejection};
-use super::super::rule::Rule;
 use super::super::task::create::CreateTask;
 use super::super::task::tie::Together;
 use super::*;

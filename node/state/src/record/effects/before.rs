@@ -7,7 +7,6 @@ use crate::command::{Extend, Lease, Rejection};
 use crate::id::{Key, Name, TaskId, Token};
 use crate::record::command::Held;
 use crate::record::row::{LeaseEnd, LeaseRow, RecordRow};
-use crate::rule::Rule;
 use crate::task::tie::Together;
 
 /// Why an effect cannot happen.

@@ -7,7 +7,6 @@ use super::before::{Before, Miss};
 use super::{EffectRule, Step, Subject};
 use crate::command::{Created, Extras, NewTask, Rejection};
 use crate::id::Name;
-use crate::rule::Rule;
 use crate::task::create::{self, CreatePlan};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

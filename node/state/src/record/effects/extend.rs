@@ -7,7 +7,6 @@ use super::{EffectRule, Step, Subject};
 use crate::command::Extend;
 use crate::record::command::Held;
 use crate::record::row::{LeaseRow, RecordRow};
-use crate::rule::Rule;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ExtendLease {

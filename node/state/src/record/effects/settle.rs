@@ -7,7 +7,6 @@ use super::before::{Before, Miss};
 use super::{EffectRule, Step, Subject};
 use crate::command::{Rejection, Settle, SettleAction};
 use crate::id::{TaskId, Token};
-use crate::rule::Rule;
 use crate::task::settle::SettlePlan;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
