@@ -1,7 +1,6 @@
 //! TLS of the admin port: TLS 1.3, and a client certificate that our CA signed for the operator's name. The
 //! handshake refuses certificates of members and of clients.
 
-use std::fmt;
 use std::sync::Arc;
 
 use rustls::client::danger::HandshakeSignatureValid;
@@ -35,15 +34,10 @@ pub fn server_config(tls: &TlsMaterial, cluster_id: &str) -> Result<Arc<ServerCo
     Ok(Arc::new(config))
 }
 
+#[derive(Debug)]
 struct OperatorOnly {
     by_ca: Arc<dyn ClientCertVerifier>,
     name: String,
-}
-
-impl fmt::Debug for OperatorOnly {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "only {}", self.name)
-    }
 }
 
 impl ClientCertVerifier for OperatorOnly {

@@ -5,7 +5,6 @@
 use std::fmt;
 use std::sync::Arc;
 
-use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use uuid::Uuid;
 use uuid::fmt::Hyphenated;
@@ -13,14 +12,9 @@ use uuid::fmt::Hyphenated;
 use limits::{KEY_BYTES_MAX, NAME_CHARS_MAX, TASK_ID_BYTES_MAX};
 
 /// Why a text is not a name or id: the field's rule in words a person understands.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub struct Malformed(pub String);
-
-impl fmt::Display for Malformed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
 
 macro_rules! texts {
     ($($text:ident)+) => {$(
@@ -148,19 +142,7 @@ impl Serialize for TaskId {
 
 impl<'de> Deserialize<'de> for TaskId {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<TaskId, D::Error> {
-        struct Text;
-        impl Visitor<'_> for Text {
-            type Value = TaskId;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("the id of a task")
-            }
-
-            fn visit_str<E: de::Error>(self, text: &str) -> Result<TaskId, E> {
-                Ok(TaskId::unchecked(text))
-            }
-        }
-        deserializer.deserialize_str(Text)
+        <&str>::deserialize(deserializer).map(TaskId::unchecked)
     }
 }
 

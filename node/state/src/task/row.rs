@@ -156,7 +156,7 @@ pub struct Holder {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Completed {
     pub finished_ms: u64,
-    #[serde(with = "super::written::whole")]
+    #[serde(with = "serde_bytes")]
     pub result: Box<[u8]>,
 }
 

@@ -96,16 +96,3 @@ impl<'de> Deserialize<'de> for TaskRow {
         Ok(row)
     }
 }
-
-/// Bytes as one piece; serde's own way is one byte after the other.
-pub(super) mod whole {
-    use super::*;
-
-    pub fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_bytes(bytes)
-    }
-
-    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<[u8]>, D::Error> {
-        Ok(bytes::Bytes::deserialize(deserializer)?.to_vec().into())
-    }
-}
