@@ -164,35 +164,24 @@ impl fmt::Display for TaskId {
 pub struct Key(Arc<str>);
 
 impl Key {
-    /// The key of a user's record.
     pub fn parse(text: &str) -> Result<Key, Malformed> {
-        let key = Key::of_store(text)?;
-        if key.is_of_store() {
+        if !(1..=KEY_BYTES_MAX).contains(&text.len()) || text.contains(char::is_control) {
+            return Err(Malformed(format!(
+                "must be 1 to {KEY_BYTES_MAX} bytes of UTF-8 without control characters"
+            )));
+        }
+        // The store has no such record, and keeps these keys free for a later feature level.
+        if text.starts_with('$') {
             return Err(Malformed(
                 "must not start with '$': such keys belong to the store".into(),
             ));
         }
-        Ok(key)
-    }
-
-    /// Also a key that begins with `$`, under which the store keeps records of its own. Users neither see nor
-    /// change them.
-    pub fn of_store(text: &str) -> Result<Key, Malformed> {
-        if (1..=KEY_BYTES_MAX).contains(&text.len()) && !text.contains(char::is_control) {
-            return Ok(Key(text.into()));
-        }
-        Err(Malformed(format!(
-            "must be 1 to {KEY_BYTES_MAX} bytes of UTF-8 without control characters"
-        )))
+        Ok(Key(text.into()))
     }
 
     /// The key of a row, which was validated when it entered.
     pub(crate) fn unchecked(text: &str) -> Key {
         Key(text.into())
-    }
-
-    pub fn is_of_store(&self) -> bool {
-        self.0.starts_with('$')
     }
 }
 

@@ -1,5 +1,4 @@
-//! What can be asked about records. Keys that begin with `$` belong to the store: they are found by their full name, and
-//! neither listed nor told as changes.
+//! What can be asked about records.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -13,9 +12,6 @@ use crate::access::pattern::Pattern;
 use crate::access::{Caller, Of};
 use crate::id::{Key, Name, Token};
 use limits::{LIST_SCAN_ROWS_MAX, RECORD_BYTES_BESIDE};
-
-/// All keys of the store are between these two.
-const OF_STORE: Range<&[u8]> = b"$"..b"%";
 
 impl State {
     pub fn record_rows(&self) -> u64 {
@@ -60,12 +56,9 @@ impl State {
                 Some(after) => keys.start = keys.start.max(behind(after.as_str())),
                 None => {}
             }
-            let range = |first: &[u8], end: &[u8]| {
-                let rows = &self.tables.records.kept;
-                rows.range((number.into(), 0, first), (number.into(), 0, end))
-            };
-            let before_store = range(&keys.start, OF_STORE.start.min(&keys.end));
-            let rows = before_store.chain(range(OF_STORE.end.max(&keys.start), &keys.end));
+            let (first, end) = (&keys.start, &keys.end);
+            let kept = &self.tables.records.kept;
+            let rows = kept.range((number.into(), 0, first), (number.into(), 0, end));
             let rows: Box<dyn Iterator<Item = &Arc<RecordRow>>> = match descending {
                 true => Box::new(rows.rev()),
                 false => Box::new(rows),
@@ -137,7 +130,6 @@ impl State {
         let (mut bytes, mut last_revision) = (0, None);
         for (looked_at, row) in rows.enumerate() {
             let is_asked_for = wanted.iter().any(|one| one.covers(row.key()))
-                && !OF_STORE.contains(&row.key_bytes())
                 && (row.removed || row.stands(&self.tables.meta));
             if is_asked_for {
                 bytes += answer_bytes(row);

@@ -47,14 +47,9 @@ impl World {
 #[test]
 fn records_are_listed_by_key_in_pages_and_from_both_ends() {
     let mut world = World::of_records();
-    let of_store = Effect::Put(Put {
-        key: Key::of_store("$queue/q").expect("a key of the store"),
-        value: Bytes::new(),
-        ttl_ms: 0,
-    });
     let keys = ["!", "a", "a/1", "a/2", "a/ö", "a0", "b", "🚀"];
     let puts = keys.iter().map(|text| put(text, text));
-    world.done(puts.chain([of_store]).collect());
+    world.done(puts.collect());
     let table = [
         ("", None, false, 9, "! a a/1 a/2 a/ö a0 b 🚀"),
         ("", None, true, 3, "🚀 b a0 …"),
@@ -65,7 +60,6 @@ fn records_are_listed_by_key_in_pages_and_from_both_ends() {
         ("a/", Some("a/2"), true, 2, "a/1"),
         ("a/", Some("a/ö"), false, 2, ""),
         ("$", None, false, 9, ""),
-        ("$queue/", None, false, 9, ""),
         ("c", None, true, 9, ""),
     ];
     for (prefix, after, descending, most, expected) in table {
@@ -81,7 +75,7 @@ fn records_are_listed_by_key_in_pages_and_from_both_ends() {
         "one is given whatever its size"
     );
     let told = world.changes("", 0).expect("kept");
-    assert_eq!(told.len(), keys.len(), "no key of the store is told");
+    assert_eq!(told.len(), keys.len());
     assert_eq!(world.changes("$", 0), Ok(vec![]));
 }
 
