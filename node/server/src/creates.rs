@@ -26,14 +26,12 @@ pub fn create_batch(request: v1::CreateBatchRequest, arrival: Arrival) -> Checke
     let tasks = each("tasks", request.tasks, |at, task| {
         new_task(at, task, arrival)
     })?;
-    let sizes = tasks.iter().map(|(task, extras)| bytes(task, extras));
+    // Everything else of a task is small.
+    let sizes = tasks
+        .iter()
+        .map(|(task, extras)| task.payload.len() + extras.details.len());
     REQUEST.fits("tasks", sizes.sum(), BATCH_BYTES_MAX)?;
     Ok(create_all(namespace, queue, tasks, arrival))
-}
-
-/// Returns the bytes that the caller brings along.
-pub fn bytes(task: &NewTask, extras: &Extras) -> usize {
-    task.payload.len() + extras.bytes()
 }
 
 fn create_all(

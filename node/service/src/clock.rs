@@ -286,12 +286,7 @@ fn since_1970(system: SystemTime) -> Duration {
 /// Returns the system clock in milliseconds since 1970, for people and for the age of backups. Entries are
 /// not stamped with it.
 pub fn now_ms() -> u64 {
-    unix_ms(SystemTime::now())
-}
-
-/// Converts a time to milliseconds since 1970. Earlier times give 0.
-pub fn unix_ms(system: SystemTime) -> u64 {
-    since_1970(system).as_millis() as u64
+    since_1970(SystemTime::now()).as_millis() as u64
 }
 
 #[cfg(test)]

@@ -12,9 +12,7 @@ impl State {
         let given = &mut self.tables.meta.members_reserved_to;
         *given = ids.into_iter().fold(*given, u64::max);
     }
-}
 
-impl State {
     /// Gives numbers to new members. The same operation gets the same numbers.
     pub(super) fn reserve_members(
         &mut self,

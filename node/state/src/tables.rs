@@ -64,7 +64,8 @@ pub struct Meta {
     pub members_reserved_to: u64,
     /// The last reservations, so that a retried one gets the same numbers.
     pub reservations: Vec<Reservation>,
-    /// The sum of all steps ahead of the wall time. Persisted from feature level 2 on.
+    /// The sum of all steps ahead of the wall time. It never goes back, so a record that has ended does not return.
+    /// Persisted from feature level 2 on.
     pub delay_time_ms: u64,
     /// The revision at which the last namespace was forgotten. Whoever followed its records has to list them again.
     /// Persisted from feature level 5 on.
@@ -94,15 +95,10 @@ impl Default for Meta {
 }
 
 impl Meta {
-    /// What TTLs run on. It never goes back: a record that has ended does not return.
-    pub fn ttl_time_ms(&self) -> u64 {
-        self.delay_time_ms
-    }
-
-    /// The wall time at which the time of TTLs will be this.
-    pub fn wall_time_at(&self, ttl_time_ms: u64) -> u64 {
-        let ahead = self.wall_time_ms.saturating_add(ttl_time_ms);
-        ahead.saturating_sub(self.ttl_time_ms())
+    /// The wall time at which the delay time will be this.
+    pub fn wall_time_at(&self, delay_time_ms: u64) -> u64 {
+        let ahead = self.wall_time_ms.saturating_add(delay_time_ms);
+        ahead.saturating_sub(self.delay_time_ms)
     }
 }
 

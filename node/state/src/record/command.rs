@@ -45,15 +45,6 @@ pub enum Held {
     Record { key: Key, token: Token },
 }
 
-impl Held {
-    pub fn task(&self) -> Option<&TaskId> {
-        match self {
-            Held::Task { id, .. } => Some(id),
-            Held::Record { .. } => None,
-        }
-    }
-}
-
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Written {
     /// False if a condition was not met, a record was leased by another, or an add went beyond its `max`.

@@ -12,7 +12,7 @@ use crate::tables::Meta;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordRow {
     pub revision: u64,
-    /// In the time of TTLs; 0: the record never ends. While it is leased, it does not end either.
+    /// In delay time; 0: the record never ends. While it is leased, it does not end either.
     pub end_ms: u64,
     pub lease: Option<Box<LeaseRow>>,
     /// The key, and behind it the value: one piece of the heap instead of two.
@@ -123,7 +123,7 @@ impl RecordRow {
             .lease
             .as_ref()
             .is_some_and(|lease| lease.end != LeaseEnd::Keep);
-        !goes_with_lease && (self.end_ms == 0 || self.end_ms > now.ttl_time_ms())
+        !goes_with_lease && (self.end_ms == 0 || self.end_ms > now.delay_time_ms)
     }
 }
 

@@ -98,7 +98,7 @@ impl<'a> Before<'a> {
     pub fn end_after(&self, ttl_ms: u64) -> u64 {
         match ttl_ms {
             0 => 0,
-            ttl_ms => self.state.tables.meta.ttl_time_ms().saturating_add(ttl_ms),
+            ttl_ms => self.state.tables.meta.delay_time_ms.saturating_add(ttl_ms),
         }
     }
 
