@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use protox::prost::Message;
 use protox::prost_reflect::prost_types::method_options::IdempotencyLevel;
-use protox::prost_reflect::prost_types::{FileDescriptorProto, MethodDescriptorProto};
+use protox::prost_reflect::{DescriptorPool, MethodDescriptor};
 use tonic_prost_build::{Config, FileDescriptorSet};
 
 const HEADER: &str = "\
@@ -28,7 +28,8 @@ pub fn files() -> Result<Files, Box<dyn Error>> {
         .collect::<Result<Vec<_>, _>>()?;
     protos.sort();
     let mut descriptors = protox::compile(protos, [api.join("proto")])?;
-    let code = code(&descriptors)? + &client(&descriptors);
+    let pool = DescriptorPool::from_file_descriptor_set(descriptors.clone())?;
+    let code = code(&descriptors)? + &client(&pool);
     strip(&mut descriptors);
     let source = api.join("src");
     Ok([
@@ -66,37 +67,25 @@ fn code(descriptors: &FileDescriptorSet) -> Result<String, Box<dyn Error>> {
 }
 
 /// Returns what the client knows of each request, and its calls.
-fn client(descriptors: &FileDescriptorSet) -> String {
-    let files = descriptors.file.iter();
-    let of_clients = files.filter(|file| !file.name().ends_with("/admin.proto"));
-    let services = of_clients.flat_map(|file| {
-        let services = (0..).zip(&file.service);
-        services.map(move |(at, service)| (file, at, service))
-    });
+fn client(pool: &DescriptorPool) -> String {
     let (mut traits, mut calls) = (String::new(), String::new());
-    for (file, at, service) in services {
-        let methods = (0..).zip(&service.method);
-        for (method_at, method) in methods.filter(|(_, method)| !method.client_streaming()) {
-            let path = format!("/{}.{}/{}", file.package(), service.name(), method.name());
-            traits += &traits_of(method, &path, descriptors);
-            let about = comment(file, &[6, at, 2, method_at]);
-            calls += &call(method, &about);
+    for service in pool.services().filter(|service| service.name() != "Admin") {
+        for method in service.methods().filter(|it| !it.is_client_streaming()) {
+            traits += &traits_of(&method);
+            calls += &call(&method);
         }
     }
     format!("{traits}impl crate::TaskStoreClient {{\n{calls}}}\n")
 }
 
-fn traits_of(method: &MethodDescriptorProto, path: &str, all: &FileDescriptorSet) -> String {
-    let (asked, answer) = (last(method.input_type()), last(method.output_type()));
-    let options = method.options.as_ref();
+fn traits_of(method: &MethodDescriptor) -> String {
+    let (input, output) = (method.input(), method.output());
+    let (asked, answer) = (input.name(), output.name());
+    let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
+    let options = method.method_descriptor_proto().options.as_ref();
     let is_read = options
         .is_some_and(|options| options.idempotency_level() == IdempotencyLevel::NoSideEffects);
-    let mut messages = all.file.iter().flat_map(|file| &file.message_type);
-    let message = messages.find(|message| message.name() == asked);
-    let has = |name: &str| {
-        let mut fields = message.iter().flat_map(|message| &message.field);
-        fields.any(|field| field.name() == name)
-    };
+    let has = |name| input.get_field_by_name(name).is_some();
     let waits = match has("wait_ms") {
         true => "    fn wait_ms(&mut self) -> Option<&mut u64> { Some(&mut self.wait_ms) }\n",
         false => "",
@@ -122,8 +111,9 @@ fn traits_of(method: &MethodDescriptorProto, path: &str, all: &FileDescriptorSet
     traits
 }
 
-fn call(method: &MethodDescriptorProto, about: &str) -> String {
-    let (asked, answer) = (last(method.input_type()), last(method.output_type()));
+fn call(method: &MethodDescriptor) -> String {
+    let (input, output) = (method.input(), method.output());
+    let (asked, answer, about) = (input.name(), output.name(), comment(method));
     let name = snake_case(asked.trim_end_matches("Request"));
     if BY_HAND.contains(&name.as_str()) {
         return String::new();
@@ -134,11 +124,6 @@ fn call(method: &MethodDescriptorProto, about: &str) -> String {
     }}
 "
     )
-}
-
-/// Returns the name of a type without its package.
-fn last(name: &str) -> &str {
-    name.rsplit('.').next().unwrap_or(name)
 }
 
 fn snake_case(name: &str) -> String {
@@ -152,10 +137,12 @@ fn snake_case(name: &str) -> String {
     snake
 }
 
-/// Returns the comment above a part of a file as one of Rust. The numbers of `path` are those of descriptor.proto.
-fn comment(file: &FileDescriptorProto, path: &[i32]) -> String {
-    let mut places = file.source_code_info.iter().flat_map(|info| &info.location);
-    let place = places.find(|place| place.path == path);
+/// Returns the comment above a method as one of Rust.
+fn comment(method: &MethodDescriptor) -> String {
+    let file = method.parent_file();
+    let info = &file.file_descriptor_proto().source_code_info;
+    let mut places = info.iter().flat_map(|info| &info.location);
+    let place = places.find(|place| place.path == method.path());
     let lines = place.map_or("", |place| place.leading_comments()).lines();
     lines.map(|line| format!("    ///{line}\n")).collect()
 }
