@@ -9,14 +9,14 @@ use std::time::Duration;
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper::{Request, Response, Uri};
-use hyper_util::rt::{TokioExecutor, TokioTimer};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use rustls::client::Resumption;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tonic::body::Body;
 use tower::Service;
 
 pub use crate::tls::{ClientTls, ConnectError};
-use crate::tls::{Dialler, client_config};
+use crate::tls::{Dialler, client_config, in_time, unreachable};
 use crate::v1::admin_client::AdminClient;
 
 /// Silence after which a peer is pinged, and the time it has to answer. A status stream of a vanished member
@@ -35,7 +35,7 @@ pub async fn connect(
     server_name: &str,
     tls: ClientTls,
 ) -> Result<Client, ConnectError> {
-    let stream = dialler(address, server_name, &tls)?.dial().await?;
+    let stream = dialler(server_name, &tls)?.dial(address).await?;
     speak(stream, address).await
 }
 
@@ -50,13 +50,13 @@ pub async fn connect_over<S>(
 where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
-    let stream = dialler(address, server_name, &tls)?.over(stream).await?;
-    speak(stream, address).await
+    let shaken = dialler(server_name, &tls)?.over(stream, address);
+    speak(in_time(address, shaken).await?, address).await
 }
 
 async fn speak<S>(stream: S, address: &str) -> Result<Client, ConnectError>
 where
-    S: hyper::rt::Read + hyper::rt::Write + Send + Unpin + 'static,
+    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let begun = http2::Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
@@ -65,12 +65,9 @@ where
         .keep_alive_while_idle(true)
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES)
-        .handshake(stream)
+        .handshake(TokioIo::new(stream))
         .await;
-    let (sender, connection) = begun.map_err(|error| ConnectError::Unreachable {
-        address: address.to_owned(),
-        reason: error.to_string(),
-    })?;
+    let (sender, connection) = begun.map_err(|error| unreachable(address, error))?;
     // The task ends with the last client. A call on a broken connection reports the error itself.
     tokio::spawn(async move { connection.await.is_ok() });
     // The scheme is http because the stream itself is already encrypted.
@@ -97,7 +94,7 @@ impl Service<Request<Body>> for Connection {
     }
 }
 
-fn dialler(address: &str, server_name: &str, tls: &ClientTls) -> Result<Dialler, ConnectError> {
+fn dialler(server_name: &str, tls: &ClientTls) -> Result<Dialler, ConnectError> {
     let mut config = client_config(
         &tls.ca_pem,
         Some((&tls.cert_pem, &tls.key_pem)),
@@ -105,5 +102,5 @@ fn dialler(address: &str, server_name: &str, tls: &ClientTls) -> Result<Dialler,
     )?;
     // Each connection lives as long as its member, so session tickets would never be used.
     config.resumption = Resumption::disabled();
-    Dialler::new(address, server_name, Arc::new(config))
+    Dialler::new(server_name, Arc::new(config))
 }

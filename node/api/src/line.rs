@@ -10,7 +10,7 @@ use http::uri::PathAndQuery;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::yield_now;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tonic::client::Grpc;
 use tonic::metadata::MetadataMap;
 use tonic::transport::{Channel, Endpoint, Uri};
@@ -24,7 +24,7 @@ use crate::frames::{REQUEST_BYTES_MAX, decode};
 use crate::incarnation::Latest;
 use crate::method::Method;
 use crate::stream::{Failed, Stream};
-use crate::tls::{ConnectError, DIAL_TIMEOUT, Dialler, tcp};
+use crate::tls::{ConnectError, Dialler, in_time, tcp};
 use crate::token::Token;
 
 /// Largest answer of a member, in bytes. A page of full tasks fits, and so does a claim with its envelope.
@@ -107,9 +107,6 @@ impl Line {
         let mut way = self.way.clone();
         let (_, port) = host_and_port(&way.address);
         way.address = format!("{host}:{port}");
-        if let Some((dialler, _)) = &mut way.tls {
-            dialler.address = way.address.clone();
-        }
         Line::new(way, Toward::Leader, false)
     }
 
@@ -274,7 +271,7 @@ pub(crate) fn ways(endpoints: &Endpoints) -> Result<Vec<Way>, ConnectError> {
     let config = trust.client_config()?.map(Arc::new);
     let way = |address: &String| {
         let dialler = config.clone().map(|config| {
-            let dialler = Dialler::new(address, trust.server_name(address), config)?;
+            let dialler = Dialler::new(trust.server_name(address), config)?;
             Ok((dialler, trust.clone()))
         });
         Ok(Way {
@@ -288,17 +285,14 @@ pub(crate) fn ways(endpoints: &Endpoints) -> Result<Vec<Way>, ConnectError> {
 impl Way {
     pub async fn dial(self) -> Result<Box<dyn Duplex>, ConnectError> {
         let Some((mut dialler, trust)) = self.tls else {
-            let dialled = timeout(DIAL_TIMEOUT, tcp(&self.address)).await;
-            let address = self.address;
-            let socket = dialled.unwrap_or(Err(ConnectError::TimedOut { address }))?;
-            return Ok(Box::new(socket));
+            return Ok(Box::new(in_time(&self.address, tcp(&self.address)).await?));
         };
         if trust.is_renewed()
             && let Some(config) = trust.client_config()?
         {
             dialler.config = Arc::new(config);
         }
-        Ok(Box::new(dialler.dial().await?.into_inner()))
+        Ok(Box::new(dialler.dial(&self.address).await?))
     }
 
     /// Whether nobody else can read what is sent.

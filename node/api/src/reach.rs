@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::endpoints::Endpoints;
 use crate::line::{Way, ways};
-use crate::tls::ConnectError;
+use crate::tls::{ConnectError, unreachable};
 
 /// Pause before the next try.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -72,11 +72,4 @@ async fn greet(way: &Way) -> Result<(), ConnectError> {
         (Err(_), _) => "it closes the connection",
     };
     Err(unreachable(&way.address, reason))
-}
-
-fn unreachable(address: &str, reason: &str) -> ConnectError {
-    ConnectError::Unreachable {
-        address: address.to_owned(),
-        reason: reason.to_owned(),
-    }
 }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyper_util::rt::TokioIo;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
@@ -49,8 +48,7 @@ pub enum ConnectError {
     TimedOut { address: String },
 }
 
-fn settings(what: &str) -> impl Fn(rustls::pki_types::pem::Error) -> ConnectError {
-    let what = what.to_owned();
+fn settings<E: std::fmt::Display>(what: &str) -> impl Fn(E) -> ConnectError {
     move |error| ConnectError::Settings(format!("{what}: {error}"))
 }
 
@@ -62,9 +60,8 @@ pub fn client_config(
 ) -> Result<ClientConfig, ConnectError> {
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(ca_pem.as_bytes()) {
-        roots
-            .add(certificate.map_err(settings("CA bundle"))?)
-            .map_err(|error| ConnectError::Settings(format!("CA bundle: {error}")))?;
+        let certificate = certificate.map_err(settings("CA bundle"))?;
+        roots.add(certificate).map_err(settings("CA bundle"))?;
     }
     if roots.is_empty() {
         return Err(ConnectError::Settings(
@@ -93,76 +90,62 @@ pub fn client_config(
     Ok(config)
 }
 
-/// An address to connect to, and the name that its certificate must carry. The two need not agree.
+/// The settings of TLS, and the name that a certificate must carry. That name and the dialled address need not agree.
 #[derive(Clone)]
 pub(crate) struct Dialler {
-    pub address: String,
     pub server_name: ServerName<'static>,
     pub config: Arc<ClientConfig>,
 }
 
 impl Dialler {
-    pub fn new(
-        address: &str,
-        server_name: &str,
-        config: Arc<ClientConfig>,
-    ) -> Result<Dialler, ConnectError> {
-        let name = ServerName::try_from(server_name.to_owned()).map_err(|error| {
-            ConnectError::Settings(format!("server name {server_name:?}: {error}"))
-        })?;
+    pub fn new(name: &str, config: Arc<ClientConfig>) -> Result<Dialler, ConnectError> {
+        let server_name = ServerName::try_from(name.to_owned());
         Ok(Dialler {
-            address: address.to_owned(),
-            server_name: name,
+            server_name: server_name.map_err(settings(&format!("server name {name:?}")))?,
             config,
         })
     }
 
-    pub async fn dial(self) -> Result<TokioIo<TlsStream<TcpStream>>, ConnectError> {
-        let address = self.address.clone();
-        tokio::time::timeout(DIAL_TIMEOUT, self.dial_untimed())
-            .await
-            .unwrap_or(Err(ConnectError::TimedOut { address }))
-    }
-
-    async fn dial_untimed(self) -> Result<TokioIo<TlsStream<TcpStream>>, ConnectError> {
-        let socket = tcp(&self.address).await?;
-        self.shake_hands(socket).await
+    pub async fn dial(self, address: &str) -> Result<TlsStream<TcpStream>, ConnectError> {
+        let open = async { self.over(tcp(address).await?, address).await };
+        in_time(address, open).await
     }
 
     /// Performs the TLS handshake over a stream that already leads to the address.
-    pub async fn over<S>(self, stream: S) -> Result<TokioIo<TlsStream<S>>, ConnectError>
+    pub async fn over<S>(self, stream: S, address: &str) -> Result<TlsStream<S>, ConnectError>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let address = self.address.clone();
-        tokio::time::timeout(DIAL_TIMEOUT, self.shake_hands(stream))
-            .await
-            .unwrap_or(Err(ConnectError::TimedOut { address }))
+        let shaken = TlsConnector::from(self.config).connect(self.server_name.clone(), stream);
+        shaken.await.map_err(|error| ConnectError::Handshake {
+            address: address.to_owned(),
+            server_name: self.server_name.to_str().into_owned(),
+            reason: error.to_string(),
+        })
     }
+}
 
-    async fn shake_hands<S>(self, stream: S) -> Result<TokioIo<TlsStream<S>>, ConnectError>
-    where
-        S: AsyncRead + AsyncWrite + Unpin,
-    {
-        let stream = TlsConnector::from(self.config)
-            .connect(self.server_name.clone(), stream)
-            .await
-            .map_err(|error| ConnectError::Handshake {
-                address: self.address,
-                server_name: self.server_name.to_str().into_owned(),
-                reason: error.to_string(),
-            })?;
-        Ok(TokioIo::new(stream))
+/// Gives the opening of a connection its time limit.
+pub(crate) async fn in_time<T>(
+    address: &str,
+    open: impl Future<Output = Result<T, ConnectError>>,
+) -> Result<T, ConnectError> {
+    let opened = tokio::time::timeout(DIAL_TIMEOUT, open).await;
+    let address = address.to_owned();
+    opened.unwrap_or(Err(ConnectError::TimedOut { address }))
+}
+
+pub(crate) fn unreachable(address: &str, reason: impl ToString) -> ConnectError {
+    ConnectError::Unreachable {
+        address: address.to_owned(),
+        reason: reason.to_string(),
     }
 }
 
 pub(crate) async fn tcp(address: &str) -> Result<TcpStream, ConnectError> {
-    let unreachable = |error: std::io::Error| ConnectError::Unreachable {
-        address: address.to_owned(),
-        reason: error.to_string(),
-    };
-    let socket = TcpStream::connect(address).await.map_err(unreachable)?;
-    socket.set_nodelay(true).map_err(unreachable)?;
+    let failed = |error| unreachable(address, error);
+    let socket = TcpStream::connect(address).await.map_err(failed)?;
+    socket.set_nodelay(true).map_err(failed)?;
     Ok(socket)
 }
 
