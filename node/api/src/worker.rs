@@ -75,22 +75,20 @@ impl Worker {
             let claim = async {
                 // A claim waits for one free slot, then takes all free ones, so that it fetches as many tasks
                 // as fit.
-                let first = slots
-                    .clone()
-                    .acquire_owned()
-                    .await
-                    .expect("the semaphore is never closed");
+                let first = slots.clone().acquire_owned().await;
+                let mut taken = first.expect("the semaphore is never closed");
                 let free = slots.available_permits().min(CLAIM_TASKS_MAX - 1) as u32;
-                let rest = slots.clone().try_acquire_many_owned(free).ok();
+                if let Ok(rest) = slots.clone().try_acquire_many_owned(free) {
+                    taken.merge(rest);
+                }
                 let sent = Instant::now();
-                let claimed = self.claim(1 + rest.as_ref().map_or(0, |_| free)).await;
-                (sent, claimed, [Some(first), rest])
+                (sent, self.claim(taken.num_permits() as u32).await, taken)
             };
-            let (sent, claimed, slots) = tokio::select! {
+            // The slots for which no task comes are free again at the end of this round.
+            let (sent, claimed, mut taken) = tokio::select! {
                 claimed = claim => claimed,
                 () = &mut stop => break,
             };
-            let mut slots = Slots(slots);
             match claimed {
                 Ok(tasks) => {
                     if tasks.is_empty() && self.wait_ms == 0 {
@@ -98,7 +96,6 @@ impl Worker {
                     }
                     let answered = Instant::now();
                     for task in tasks {
-                        let slot = slots.take();
                         let one = OneTask {
                             client: self.client.clone(),
                             sent,
@@ -106,7 +103,7 @@ impl Worker {
                             lease_ms: self.lease_ms,
                             claimed: task,
                             stopping: stopping.clone(),
-                            slot,
+                            slot: taken.split(1),
                             settles: settles.clone(),
                         };
                         running.spawn(one.run(handler.clone()));
@@ -134,18 +131,6 @@ impl Worker {
             ..v1::ClaimRequest::default()
         };
         Ok(self.client.claim(request).await?.tasks)
-    }
-}
-
-/// The slots of one claim. Dropping it frees the slots for which no task came.
-struct Slots([Option<OwnedSemaphorePermit>; 2]);
-
-impl Slots {
-    fn take(&mut self) -> Option<OwnedSemaphorePermit> {
-        let [first, rest] = &mut self.0;
-        first
-            .take()
-            .or_else(|| rest.as_mut().and_then(|rest| rest.split(1)))
     }
 }
 
