@@ -73,10 +73,10 @@ pub fn phase_of(error: StartError) -> anyhow::Result<Phase> {
 async fn open_disk(member: &Arc<Member>, metrics: &Arc<Metrics>) -> Result<Disk, StartError> {
     let config = &member.config;
     let identity = &config.member;
-    let volume = Arc::new(open_volume(member).await?);
-    let home = match content(&volume).await? {
-        Content::Stamped(home) => home,
-        Content::Blank => {
+    let volume = open_volume(member).await?;
+    let home = match stamped(&volume).await? {
+        Some(home) => home,
+        None => {
             if !config.standalone {
                 member.enter(Phase::Blank);
                 member.format_ordered().await;
@@ -207,17 +207,16 @@ async fn choose<D: log::disk::Disk>(
     .await
 }
 
-/// Returns what a volume holds, read off the async threads. Every start calls this first. Fails if the store has a
-/// feature level above those that this build knows, because any format may then be a different one.
-pub async fn content(volume: &Arc<Volume>) -> Result<Content, StartError> {
+/// Returns the directory in use on a volume, or `None` if that is blank. Every start calls this first. Fails if the
+/// store has a feature level above those that this build knows, because any format may then be a different one.
+pub async fn stamped(volume: &Arc<Volume>) -> Result<Option<Home>, StartError> {
     let volume = volume.clone();
-    let content = blocking(move || Ok(volume.content()?)).await?;
-    match &content {
-        Content::Stamped(home) if home.stamp().feature_level > feature_level_known() => {
-            let level = home.stamp().feature_level;
-            Err(StartError::TooOld { level })
-        }
-        _ => Ok(content),
+    let Content::Stamped(home) = blocking(move || Ok(volume.content()?)).await? else {
+        return Ok(None);
+    };
+    match home.stamp().feature_level {
+        level if level > feature_level_known() => Err(StartError::TooOld { level }),
+        _ => Ok(Some(home)),
     }
 }
 
@@ -229,7 +228,7 @@ pub async fn finish_switch(volume: &Arc<Volume>, home: &Home) -> Result<(), Star
 }
 
 /// Opens the volume and takes its lock. Waits for the previous container, which may still be ending.
-pub async fn open_volume(member: &Member) -> Result<Volume, StartError> {
+pub async fn open_volume(member: &Member) -> Result<Arc<Volume>, StartError> {
     let mut said = false;
     loop {
         let root = member.config.data_dir.clone();
@@ -240,7 +239,7 @@ pub async fn open_volume(member: &Member) -> Result<Volume, StartError> {
                 }
                 tokio::time::sleep(LOCK_RETRY).await;
             }
-            opened => return opened,
+            opened => return opened.map(Arc::new),
         }
     }
 }

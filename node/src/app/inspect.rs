@@ -10,7 +10,7 @@ use taskstore_api::v1;
 use super::disk;
 use member::{Inspected, Member, Phase};
 use raft::inspect;
-use storage::identity::{Content, Home, Stamp, Volume};
+use storage::identity::{Home, Stamp, Volume};
 use storage::log::disk::ReadOnlyDisk;
 use storage::snapshot::Look;
 use storage::start::{Decision, StartError, decide, facts_of, read_log};
@@ -18,10 +18,7 @@ use storage::start::{Decision, StartError, decide, facts_of, read_log};
 /// Reads the volume and notes the report, or that the disk would be refused. An error says nothing about what the
 /// disk holds.
 pub async fn run(member: &Arc<Member>) -> anyhow::Result<()> {
-    let looked = async {
-        let volume = Arc::new(disk::open_volume(member).await?);
-        look(member, &volume).await
-    };
+    let looked = async { look(member, &disk::open_volume(member).await?).await };
     enter(member, looked.await)
 }
 
@@ -33,9 +30,8 @@ pub fn enter(member: &Member, looked: Result<Phase, StartError>) -> anyhow::Resu
 
 /// Reads the volume as that of the member that the arguments name, and notes the report.
 pub async fn look(member: &Member, volume: &Arc<Volume>) -> Result<Phase, StartError> {
-    let home = match disk::content(volume).await? {
-        Content::Stamped(home) => home,
-        Content::Blank => return Ok(Phase::Blank),
+    let Some(home) = disk::stamped(volume).await? else {
+        return Ok(Phase::Blank);
     };
     let stamp = home.stamp();
     if let Some(difference) = stamp.identity.difference(&member.config.member) {

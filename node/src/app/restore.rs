@@ -28,7 +28,7 @@ use backup::progress::{Noted, Progress};
 use backup::restore::{Facts, restore};
 use member::config::RestoreOrder;
 use member::{Member, Phase};
-use storage::identity::{Content, RESTORING, Volume};
+use storage::identity::{RESTORING, Volume};
 use storage::log::Geometry;
 use storage::rewrite::Successor;
 use storage::start::StartError;
@@ -51,20 +51,13 @@ struct Note {
 
 /// Restores and reports. An error says nothing about the disk: the next attempt may succeed.
 pub async fn run(member: &Arc<Member>, order: &RestoreOrder) -> anyhow::Result<()> {
-    let restored = async {
-        let volume = Arc::new(disk::open_volume(member).await?);
-        restore_and_look(member, &volume, order).await
-    };
-    inspect::enter(member, restored.await)
+    inspect::enter(member, restore_and_look(member, order).await)
 }
 
-async fn restore_and_look(
-    member: &Member,
-    volume: &Arc<Volume>,
-    order: &RestoreOrder,
-) -> Result<Phase, StartError> {
+async fn restore_and_look(member: &Member, order: &RestoreOrder) -> Result<Phase, StartError> {
+    let volume = &disk::open_volume(member).await?;
     let mut pause = RETRY_PAUSE_MIN;
-    while let Content::Blank = disk::content(volume).await? {
+    while disk::stamped(volume).await?.is_none() {
         member.enter(Phase::Blank);
         let Err(error) = fill_noting(member, volume, order).await else {
             break;

@@ -18,10 +18,10 @@
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
-use super::disk::{self, blocking, of_read};
+use super::disk::{self, blocking, of_read, stamped};
 use super::inspect;
 use member::{Member, Phase};
-use storage::identity::{Content, Home, Identity, Stamp, Volume};
+use storage::identity::{Home, Identity, Stamp, Volume};
 use storage::log::disk::ReadOnlyDisk;
 use storage::log::{LogHooks, end_process};
 use storage::log_store::LogOptions;
@@ -34,18 +34,11 @@ use storage::version::bounds;
 /// Rewrites and reports. Without `before`, any former member will do. An error says nothing about the disk:
 /// the next attempt may succeed.
 pub async fn run(member: &Arc<Member>, before: Option<u64>) -> anyhow::Result<()> {
-    let rewritten = async {
-        let volume = Arc::new(disk::open_volume(member).await?);
-        rewrite_and_look(member, &volume, before).await
-    };
-    inspect::enter(member, rewritten.await)
+    inspect::enter(member, rewrite_and_look(member, before).await)
 }
 
-async fn rewrite_and_look(
-    member: &Member,
-    volume: &Arc<Volume>,
-    before: Option<u64>,
-) -> Result<Phase, StartError> {
+async fn rewrite_and_look(member: &Member, before: Option<u64>) -> Result<Phase, StartError> {
+    let volume = &disk::open_volume(member).await?;
     let after = member.config.member.clone();
     let before = before.map(|before| Identity {
         // The configuration was validated, so this is below the member's own incarnation.
@@ -80,13 +73,6 @@ async fn rewrite_and_look(
         disk::finish_switch(volume, &home).await?;
     }
     Ok(phase)
-}
-
-async fn stamped(volume: &Arc<Volume>) -> Result<Option<Home>, StartError> {
-    match disk::content(volume).await? {
-        Content::Stamped(home) => Ok(Some(home)),
-        Content::Blank => Ok(None),
-    }
 }
 
 /// Deletes everything but the log and this snapshot. Returns false if there is nothing to delete.
