@@ -69,18 +69,11 @@ pub async fn run(config: Config, stop: Stop) -> anyhow::Result<()> {
     let member = Arc::new(Member::new(config, tls.clone()));
     let tokens_dir = member.config.tokens_dir.as_deref();
     let callers = Arc::new(Callers::new(tokens_dir, member.unknown_key.clone()));
-    let listeners = ports::Listeners::bind(&member.config).await?;
     let serving = CancellationToken::new();
     let (peer_listener, mut ports) =
-        listeners.serve(&member, client_tls.clone(), &callers, &metrics, &serving)?;
-    ports.client_tls = client_tls.clone();
-    let stop_reading = serving.clone();
-    tokio::spawn(reload::run(
-        member.clone(),
-        client_tls,
-        callers,
-        stop_reading,
-    ));
+        Ports::open(&member, client_tls.clone(), &callers, &metrics, &serving).await?;
+    let reloading = reload::run(member.clone(), client_tls, callers);
+    tokio::spawn(serving.clone().run_until_cancelled_owned(reloading));
 
     let lived = live(
         &member,

@@ -165,14 +165,6 @@ fn not_ready(reason: &str) -> Error {
     }
 }
 
-/// The bound sockets of the four ports. Two of them may be open at two addresses.
-pub struct Listeners {
-    client: Vec<TcpListener>,
-    admin: TcpListener,
-    peer: TcpListener,
-    health: Vec<TcpListener>,
-}
-
 /// The tasks that serve the ports.
 pub struct Ports {
     pub door: Arc<ClientDoor>,
@@ -183,69 +175,19 @@ pub struct Ports {
 }
 
 impl Ports {
-    /// Accepts no more connections of clients, and ends each existing one after its last answer.
-    pub async fn close_to_clients(&mut self) {
-        self.closing_to_clients.cancel();
-        if let Some(clients) = self.clients.take() {
-            let _ = clients.await;
-        }
-    }
-
-    /// Waits until all ports are closed. Serving must have been cancelled before.
-    pub async fn finish(mut self) {
-        self.close_to_clients().await;
-        for port in self.others {
-            let _ = port.await;
-        }
-    }
-}
-
-impl Listeners {
-    pub async fn bind(config: &Config) -> anyhow::Result<Listeners> {
-        let bind = |ip: IpAddr, port: u16, name: &'static str| {
-            let address = SocketAddr::new(ip, port);
-            async move {
-                let bound = match TcpListener::bind(address).await {
-                    // If the kernel has no IPv6, the wildcard address is that of IPv4.
-                    Err(error)
-                        if ip == Ipv6Addr::UNSPECIFIED && error.kind() != ErrorKind::AddrInUse =>
-                    {
-                        TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await
-                    }
-                    bound => bound,
-                };
-                bound.with_context(|| format!("{name} port {address}"))
-            }
-        };
-        let bind_all = async |port, name| {
-            let mut bound = vec![bind(config.listen, port, name).await?];
-            if let Some(ip) = config.also_listen {
-                match bind(ip, port, name).await {
-                    Ok(listener) => bound.push(listener),
-                    // Another program would get what is meant for this store.
-                    Err(error) if is_in_use(&error) => return Err(error),
-                    Err(error) => tracing::debug!(%error, "a second address is not there"),
-                }
-            }
-            anyhow::Ok(bound)
-        };
-        Ok(Listeners {
-            client: bind_all(config.ports.client, "client").await?,
-            admin: bind(config.internal, config.ports.admin, "admin").await?,
-            peer: bind(config.internal, config.ports.peer, "peer").await?,
-            health: bind_all(config.ports.health, "health").await?,
-        })
-    }
-
-    /// Serves all ports except the peer port, which opens with Raft.
-    pub fn serve(
-        self,
+    /// Binds the four ports, and serves all except the peer port, which opens with Raft and is returned.
+    pub async fn open(
         member: &Arc<Member>,
         client_tls: Option<Arc<ClientTls>>,
         callers: &Arc<Callers>,
         metrics: &Arc<Metrics>,
         serving: &CancellationToken,
     ) -> anyhow::Result<(TcpListener, Ports)> {
+        let config = &member.config;
+        let at_client = bind_all(config, config.ports.client, "client").await?;
+        let at_admin = bind(config.internal, config.ports.admin, "admin").await?;
+        let at_peer = bind(config.internal, config.ports.peer, "peer").await?;
+        let at_health = bind_all(config, config.ports.health, "health").await?;
         let plain = |connections_max| Settings {
             security: Security::Plain,
             connections_max,
@@ -267,12 +209,12 @@ impl Listeners {
         let admin_router = tonic::service::Routes::new(admin).into_axum_router();
         let admin_router = admin_requests::counted(admin_router, metrics.clone());
         let door = Arc::new(ClientDoor {
-            store_id: member.config.member.cluster_id.clone(),
+            store_id: config.member.cluster_id.clone(),
             readiness: member.watch_readiness(),
             ..ClientDoor::default()
         });
         let client = Settings {
-            security: match client_tls {
+            security: match client_tls.clone() {
                 Some(tls) => {
                     let door = door.clone();
                     let has_rules = move || door.rules().is_some_and(|it| it.borrow().is_some());
@@ -286,7 +228,7 @@ impl Listeners {
             ..plain(CONNECTIONS_MAX)
         };
         let of_operator = member.clone();
-        let cluster_id = member.config.member.cluster_id.clone();
+        let cluster_id = config.member.cluster_id.clone();
         let in_use = admin_tls::server_config(&member.tls.current(), &cluster_id)
             .map_err(anyhow::Error::msg)?;
         let admin_tls = Security::Tls(Arc::new(move || {
@@ -305,16 +247,16 @@ impl Listeners {
             ..plain(ADMIN_CONNECTIONS_MAX)
         };
         let calls = Calls::new(door.clone(), metrics.clone()).with_callers(callers.clone());
-        let sites = match member.config.client_tls {
+        let sites = match config.client_tls {
             true => Sites::Https,
             false => Sites::Http {
-                hosts: member.config.hosts.clone(),
+                hosts: config.hosts.clone(),
             },
         };
-        let router = server::router(calls, member.config.member.incarnation, sites);
+        let router = server::router(calls, config.member.incarnation, sites);
         let closing_to_clients = serving.child_token();
         let clients = tokio::spawn(serve_all(
-            self.client,
+            at_client,
             router,
             client,
             closing_to_clients.clone(),
@@ -326,13 +268,13 @@ impl Listeners {
         };
         let others = vec![
             tokio::spawn(serve_all(
-                self.health,
+                at_health,
                 health::router(health),
                 health_settings,
                 serving.clone(),
             )),
             tokio::spawn(listen::serve(
-                self.admin,
+                at_admin,
                 admin_router,
                 admin,
                 serving.clone(),
@@ -340,13 +282,55 @@ impl Listeners {
         ];
         let ports = Ports {
             door,
-            client_tls: None,
+            client_tls,
             closing_to_clients,
             clients: Some(clients),
             others,
         };
-        Ok((self.peer, ports))
+        Ok((at_peer, ports))
     }
+
+    /// Accepts no more connections of clients, and ends each existing one after its last answer.
+    pub async fn close_to_clients(&mut self) {
+        self.closing_to_clients.cancel();
+        if let Some(clients) = self.clients.take() {
+            let _ = clients.await;
+        }
+    }
+
+    /// Waits until all ports are closed. Serving must have been cancelled before.
+    pub async fn finish(mut self) {
+        self.close_to_clients().await;
+        for port in self.others {
+            let _ = port.await;
+        }
+    }
+}
+
+async fn bind(ip: IpAddr, port: u16, name: &str) -> anyhow::Result<TcpListener> {
+    let address = SocketAddr::new(ip, port);
+    let bound = match TcpListener::bind(address).await {
+        // If the kernel has no IPv6, the wildcard address is that of IPv4.
+        Err(error) if ip == Ipv6Addr::UNSPECIFIED && error.kind() != ErrorKind::AddrInUse => {
+            TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await
+        }
+        bound => bound,
+    };
+    bound.with_context(|| format!("{name} port {address}"))
+}
+
+/// Binds a port that may be open at two addresses.
+async fn bind_all(config: &Config, port: u16, name: &str) -> anyhow::Result<Vec<TcpListener>> {
+    let mut bound = vec![bind(config.listen, port, name).await?];
+    if let Some(ip) = config.also_listen {
+        match bind(ip, port, name).await {
+            Ok(listener) => bound.push(listener),
+            // Another program would get what is meant for this store.
+            Err(error) if is_in_use(&error) => return Err(error),
+            Err(error) => tracing::debug!(%error, "a second address is not there"),
+        }
+    }
+    Ok(bound)
 }
 
 fn is_in_use(error: &anyhow::Error) -> bool {

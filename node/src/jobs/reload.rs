@@ -4,8 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio_util::sync::CancellationToken;
-
 use member::Member;
 use raft::transport::tls::Reloaded;
 use server::callers::Callers;
@@ -14,18 +12,10 @@ use server::client_tls::ClientTls;
 /// The kubelet renews mounted Secrets about once a minute.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 
-/// Looks for renewed certificates until `stop` is cancelled.
-pub async fn run(
-    member: Arc<Member>,
-    client_tls: Option<Arc<ClientTls>>,
-    callers: Arc<Callers>,
-    stop: CancellationToken,
-) {
+/// Looks for renewed certificates until it is dropped.
+pub async fn run(member: Arc<Member>, client_tls: Option<Arc<ClientTls>>, callers: Arc<Callers>) {
     loop {
-        tokio::select! {
-            () = tokio::time::sleep(LOOK_EVERY) => {}
-            () = stop.cancelled() => return,
-        }
+        tokio::time::sleep(LOOK_EVERY).await;
         match member.tls.reload(&member.config.tls_dir) {
             Ok(Reloaded::Changed) => tracing::info!("renewed certificates are in use"),
             Ok(Reloaded::Unchanged) => {}
