@@ -112,27 +112,17 @@ async fn act_on(store: &Session, on: Targets, action: v1::Action) -> anyhow::Res
         return Ok(());
     }
     for id in on.ids {
-        let namespace = namespace.clone();
         let print = |stands: &v1::SettleResponse| match action {
             v1::Action::Delete => println!("{id} deleted"),
             _ => println!("{id} {}", state_name(stands.state)),
         };
-        let id = id.clone();
-        match action {
-            v1::Action::Cancel => {
-                store
-                    .ask(v1::CancelRequest { namespace, id }, print)
-                    .await?
-            }
-            v1::Action::Delete => {
-                store
-                    .ask(v1::DeleteRequest { namespace, id }, print)
-                    .await?
-            }
-            v1::Action::Run | v1::Action::Unspecified => {
-                store.ask(v1::RunRequest { namespace, id }, print).await?;
-            }
-        }
+        let (namespace, id) = (namespace.clone(), id.clone());
+        let stands = match action {
+            v1::Action::Cancel => client.cancel(v1::CancelRequest { namespace, id }).await,
+            v1::Action::Delete => client.delete(v1::DeleteRequest { namespace, id }).await,
+            _ => client.run(v1::RunRequest { namespace, id }).await,
+        };
+        store.tell(&stands?, print);
     }
     Ok(())
 }

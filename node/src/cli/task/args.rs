@@ -1,18 +1,17 @@
 //! The arguments of `taskstore task`, and the values that they describe.
 
 use std::io::Read;
+use std::marker::PhantomData;
 use std::path::PathBuf;
 
 use anyhow::Context;
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use jiff::{Span, Timestamp, Zoned};
-use taskstore_api::v1;
+use prost::Name;
+use taskstore_api::{Method, v1};
 
 use crate::cli::fields::{Fields, Options, names};
-
-/// A lease names a task by its id, and a record by its key.
-const OF_RECORDS: &[&str] = &["key"];
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum Action {
@@ -21,13 +20,13 @@ pub enum Action {
     /// Claims tasks: they are leased to you until you settle them or the lease runs out.
     Claim(Fields<v1::ClaimRequest>),
     /// Settles a claimed task as done.
-    Complete(Fields<v1::CompleteRequest>),
+    Complete(Fields<OnLease<v1::CompleteRequest>>),
     /// Settles a claimed task as failed. It is tried again unless this was its last attempt.
-    Fail(Fields<v1::FailRequest>),
+    Fail(Fields<OnLease<v1::FailRequest>>),
     /// Gives a claimed task back untouched, now or for later.
-    Release(Fields<v1::ReleaseRequest>),
+    Release(Fields<OnLease<v1::ReleaseRequest>>),
     /// Starts the lease of a claimed task anew.
-    Extend(Fields<v1::ExtendRequest>),
+    Extend(Fields<OnLease<v1::ExtendRequest>>),
     /// Runs tasks now. A discarded or cancelled one starts anew with all its attempts.
     Run(Targets),
     /// Keeps tasks from running. A worker that has one loses its lease.
@@ -112,28 +111,15 @@ impl Options for v1::ClaimRequest {
     const PLACES: &[&str] = &["queues"];
 }
 
-impl Options for v1::CompleteRequest {
-    type Of = Self;
-    const PLACES: &[&str] = &["id"];
-    const WITHOUT: &[&str] = OF_RECORDS;
-}
+/// A request about a claimed task.
+#[derive(Debug, Clone)]
+pub struct OnLease<Q>(PhantomData<Q>);
 
-impl Options for v1::FailRequest {
-    type Of = Self;
+impl<Q: Method + Name> Options for OnLease<Q> {
+    type Of = Q;
     const PLACES: &[&str] = &["id"];
-    const WITHOUT: &[&str] = OF_RECORDS;
-}
-
-impl Options for v1::ReleaseRequest {
-    type Of = Self;
-    const PLACES: &[&str] = &["id"];
-    const WITHOUT: &[&str] = OF_RECORDS;
-}
-
-impl Options for v1::ExtendRequest {
-    type Of = Self;
-    const PLACES: &[&str] = &["id"];
-    const WITHOUT: &[&str] = OF_RECORDS;
+    /// A lease names a task by its id, and a record by its key.
+    const WITHOUT: &[&str] = &["key"];
 }
 
 impl Options for v1::ListRequest {
