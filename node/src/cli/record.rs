@@ -6,10 +6,10 @@ mod show;
 use std::process::ExitCode;
 
 use taskstore_api::v1::effect::Effect;
-use taskstore_api::{CallError, v1};
+use taskstore_api::{CallError, Write, v1};
 
 pub use self::args::Action;
-use self::args::{Delete, Put, Watch, record_is};
+use self::args::{Delete, Put, Watch};
 use self::show::{line, print_changes, print_written};
 use super::duration::ms;
 use super::lock::is_passing;
@@ -48,9 +48,13 @@ async fn act(store: &Session, action: Action) -> anyhow::Result<bool> {
         Action::Get { key } => get(store, key).await,
         Action::Put(put) => self::put(store, put).await,
         Action::Delete(Delete { key, only }) => {
-            let conditions = only.conditions(&key)?;
-            let effect = Effect::Delete(v1::Delete { key: key.clone() });
-            write(store, &key, "deleted", conditions, effect).await
+            send(
+                store,
+                only.write(store, &key)?.delete(&key),
+                &key,
+                "deleted",
+            )
+            .await
         }
         Action::List(of) => {
             let listed = list(store, &of.prefix, of.descending).await?;
@@ -78,9 +82,9 @@ async fn get(store: &Session, key: String) -> anyhow::Result<bool> {
 }
 
 async fn put(store: &Session, put: Put) -> anyhow::Result<bool> {
-    let mut conditions = put.only.conditions(&put.key)?;
+    let mut write = put.only.write(store, &put.key)?;
     if put.if_absent {
-        conditions.push(record_is(&put.key, 0));
+        write = write.if_absent(&put.key);
     }
     let value = Payload {
         payload: put.value,
@@ -91,25 +95,12 @@ async fn put(store: &Session, put: Put) -> anyhow::Result<bool> {
         value: value.read()?,
         ttl_ms: put.ttl.map_or(0, ms),
     });
-    write(store, &put.key, "put", conditions, effect).await
+    send(store, write.effect(effect), &put.key, "put").await
 }
 
 /// `done` is the word for what happens to the record.
-async fn write(
-    store: &Session,
-    key: &str,
-    done: &str,
-    conditions: Vec<v1::Condition>,
-    effect: Effect,
-) -> anyhow::Result<bool> {
-    let effect = Some(effect);
-    let request = v1::WriteRequest {
-        namespace: store.namespace.clone(),
-        conditions,
-        effects: vec![v1::Effect { effect }],
-        ..Default::default()
-    };
-    let written = store.client.write(request).await?;
+async fn send(store: &Session, write: Write, key: &str, done: &str) -> anyhow::Result<bool> {
+    let written = write.send().await?;
     store.tell(&written, |written| print_written(key, done, written));
     Ok(written.done)
 }

@@ -8,18 +8,15 @@ pub const NAME: &str = "TASKSTORE_LOCK";
 /// The fencing token. It is greater than that of each earlier holder.
 pub const TOKEN: &str = "TASKSTORE_LOCK_TOKEN";
 
-/// Returns the condition that the lock around this process is still held.
-pub fn condition() -> anyhow::Result<v1::Condition> {
+/// Returns the lease of the lock around this process.
+pub fn lease() -> anyhow::Result<v1::Lease> {
     let of = |name| {
         let value = std::env::var(name).ok();
         value.ok_or_else(|| anyhow!("--if-locked needs a command that `taskstore lock` runs"))
     };
-    let lease = v1::Lease {
+    Ok(v1::Lease {
         key: of(NAME)?,
         lease_token: of(TOKEN)?.parse().context(TOKEN)?,
         ..Default::default()
-    };
-    Ok(v1::Condition {
-        condition: Some(v1::condition::Condition::Lease(lease)),
     })
 }

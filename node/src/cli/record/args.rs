@@ -4,8 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
-use taskstore_api::v1;
+use taskstore_api::{Records, Write};
 
+use crate::cli::store::Session;
 use crate::cli::{duration, lock};
 
 const PUT: &str = "taskstore record put [OPTIONS] <KEY> <VALUE>
@@ -90,22 +91,15 @@ pub struct Watch {
 }
 
 impl OnlyIf {
-    /// Returns the conditions of a write that changes the record `key`.
-    pub fn conditions(&self, key: &str) -> anyhow::Result<Vec<v1::Condition>> {
-        let revision = self.if_revision.map(|revision| record_is(key, revision));
-        let is_locked = self.if_locked.then(lock::environment::condition);
-        let is_locked = is_locked.transpose()?;
-        Ok(revision.into_iter().chain(is_locked).collect())
-    }
-}
-
-/// The condition that a record has this revision. 0 means that there is none.
-pub fn record_is(key: &str, revision: u64) -> v1::Condition {
-    let record = v1::RecordIs {
-        key: key.to_owned(),
-        revision,
-    };
-    v1::Condition {
-        condition: Some(v1::condition::Condition::Record(record)),
+    /// Begins a write of the record `key` under these conditions.
+    pub fn write(&self, store: &Session, key: &str) -> anyhow::Result<Write> {
+        let mut write = Records::new(store.client.clone(), &store.namespace).write();
+        if let Some(revision) = self.if_revision {
+            write = write.if_revision(key, revision);
+        }
+        if self.if_locked {
+            write = write.if_held(lock::environment::lease()?);
+        }
+        Ok(write)
     }
 }
