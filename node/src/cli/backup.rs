@@ -35,13 +35,10 @@ pub async fn run(args: BackupArgs) -> anyhow::Result<ExitCode> {
     match args.action {
         Action::Create(ordered) => create(&at, &ordered, is_json).await?,
         Action::List => {
-            let bucket = open(&at).await?;
             let mut all = Vec::new();
-            for archive in archives(&bucket).await? {
-                if at.is_meant(&archive.lineage) {
-                    let listed = backups(&archive).await?;
-                    all.push((archive.lineage, listed));
-                }
+            for archive in among(&open(&at).await?, &at).await? {
+                let listed = backups(&archive).await?;
+                all.push((archive.lineage, listed));
             }
             show::listed(is_json, &all);
         }
@@ -63,7 +60,7 @@ pub async fn run(args: BackupArgs) -> anyhow::Result<ExitCode> {
             show::verified(is_json, &manifest, reached);
         }
         Action::Drill(asked) => {
-            let archive = only(&open(&at).await?, &at).await?;
+            let archive = only(&at).await?;
             let drilled = in_scratch(&archive, &asked.scratch_dir).await?;
             show::drilled(is_json, &drilled);
         }
@@ -78,7 +75,7 @@ pub async fn run(args: BackupArgs) -> anyhow::Result<ExitCode> {
             print_deleted(is_json, &[name]);
         }
         Action::Prune(asked) => {
-            let archive = only(&open(&at).await?, &at).await?;
+            let archive = only(&at).await?;
             let pruned = prune(&archive, &keep(asked)?, now_ms()).await?;
             if pruned.is_put_off {
                 bail!("a restore of this store began within the last day, and may still read");
@@ -154,9 +151,8 @@ async fn meant(at: &At, name: &str) -> anyhow::Result<(Archive, BackupName)> {
     let bucket = open(at).await?;
     let name = BackupName::parse(name)?;
     let mut found = Vec::new();
-    for archive in archives(&bucket).await? {
-        let is_meant = at.is_meant(&archive.lineage);
-        if is_meant && !bucket.objects(&archive.backup(&name)).await?.is_empty() {
+    for archive in among(&bucket, at).await? {
+        if !bucket.objects(&archive.backup(&name)).await?.is_empty() {
             found.push(archive);
         }
     }
@@ -164,10 +160,20 @@ async fn meant(at: &At, name: &str) -> anyhow::Result<(Archive, BackupName)> {
 }
 
 /// Returns the only archive that the arguments can mean.
-pub async fn only(bucket: &Bucket, at: &At) -> anyhow::Result<Archive> {
+pub async fn only(at: &At) -> anyhow::Result<Archive> {
+    one(among(&open(at).await?, at).await?, "backups")
+}
+
+/// Returns all archives that the arguments can mean.
+async fn among(bucket: &Bucket, at: &At) -> anyhow::Result<Vec<Archive>> {
     let mut found = archives(bucket).await?;
-    found.retain(|archive| at.is_meant(&archive.lineage));
-    one(found, "backups")
+    if let Some(id) = &at.cluster_id {
+        found.retain(|archive| archive.lineage.cluster_id == *id);
+    }
+    if let Some(number) = at.incarnation {
+        found.retain(|archive| archive.lineage.incarnation == number);
+    }
+    Ok(found)
 }
 
 fn one(mut found: Vec<Archive>, what: &str) -> anyhow::Result<Archive> {

@@ -18,7 +18,7 @@ use backup::claims::highest;
 use backup::credentials::{Credentials, referred};
 use backup::destination::Destination;
 use backup::error::Error;
-use backup::layout::{BackupName, lineage};
+use backup::layout::{Archive, BackupName, lineage};
 use backup::log::replay::Upto;
 use backup::progress::Noted;
 use backup::restore::Wanted;
@@ -49,16 +49,14 @@ pub struct RestoreArgs {
 
 /// Fills the data directory of a `taskstore dev` store.
 pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
-    let (from, credentials) = (args.at.destination()?, args.at.credentials());
-    let bucket = from.connect(&credentials).await?;
-    let lineage = only(&bucket, &args.at).await?.lineage;
+    let Archive { bucket, lineage } = only(&args.at).await?;
     let highest = highest(&bucket, &lineage.cluster_id).await?;
     let incarnation = highest.max(lineage.incarnation).checked_add(1);
     let incarnation =
         incarnation.context("the store has the highest possible incarnation already")?;
     let order = RestoreOrder {
-        from,
-        credentials,
+        from: args.at.destination()?,
+        credentials: args.at.credentials(),
         wanted: Wanted {
             lineage,
             backup: args.backup.as_deref().map(BackupName::parse).transpose()?,

@@ -10,7 +10,6 @@ use taskstore_api::v1;
 use backup::credentials::Credentials;
 use backup::destination::Destination;
 use backup::layout::BackupName;
-use storage::identity::Lineage;
 
 #[derive(Debug, Clone, Args)]
 pub struct BackupArgs {
@@ -181,14 +180,6 @@ impl At {
             Some(folder) => Credentials::Folder(folder.clone()),
             None => Credentials::Environment,
         }
-    }
-
-    pub fn is_meant(&self, lineage: &Lineage) -> bool {
-        let cluster = self.cluster_id.as_ref();
-        cluster.is_none_or(|id| *id == lineage.cluster_id)
-            && self
-                .incarnation
-                .is_none_or(|number| number == lineage.incarnation)
     }
 }
 
