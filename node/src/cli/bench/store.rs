@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
-use taskstore_api::tls::{ClientTls, ConnectError};
+use anyhow::{Context, anyhow, bail};
+use taskstore_api::tls::ClientTls;
 use taskstore_api::{Endpoints, Pem, Trust, admin, v1};
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep};
@@ -27,7 +27,7 @@ mod learner;
 pub mod look;
 mod rules;
 
-const MEMBERS: u64 = 3;
+const MEMBERS: usize = 3;
 const INCARNATION: u16 = 1;
 /// The name in the certificates of the client ports.
 const SERVER_NAME: &str = "localhost";
@@ -39,6 +39,7 @@ const READY_TIMEOUT: Duration = Duration::from_secs(300);
 const END_TIMEOUT: Duration = Duration::from_secs(5);
 const ASK_AGAIN: Duration = Duration::from_millis(20);
 
+/// Members are named by their index here, which is one below their number.
 pub struct LocalStore {
     dir: PathBuf,
     keep: bool,
@@ -50,7 +51,6 @@ pub struct LocalStore {
 }
 
 struct Member {
-    id: u64,
     volume_uid: String,
     address: Ipv4Addr,
     process: Child,
@@ -79,8 +79,8 @@ impl LocalStore {
             operator,
             members: Vec::new(),
         };
-        for number in 1..=MEMBERS {
-            store.add(number)?;
+        for _ in 0..MEMBERS {
+            store.add()?;
         }
         store
             .bootstrap()
@@ -89,34 +89,36 @@ impl LocalStore {
         Ok(store)
     }
 
-    fn add(&mut self, number: u64) -> anyhow::Result<()> {
-        let id = (u64::from(INCARNATION) << 32) + number;
-        let tls_dir = self.tls_dir(id);
-        self.authority.member(id)?.write_to(&tls_dir)?;
+    /// Starts another member, and returns its index.
+    fn add(&mut self) -> anyhow::Result<usize> {
+        let index = self.members.len();
+        let tls_dir = self.tls_dir(index);
+        self.authority
+            .member(member_id(index))?
+            .write_to(&tls_dir)?;
         let client = self.authority.issue(vec![SERVER_NAME.into()])?;
         client.write_pair(&tls_dir, CERTIFICATE_FILE, KEY_FILE)?;
         let address = own_address();
         let volume_uid = Uuid::new_v4().to_string();
-        let process = self.spawn(id, &volume_uid, address)?;
+        let process = self.spawn(index, &volume_uid, address)?;
         self.members.push(Member {
-            id,
             volume_uid,
             address,
             process,
         });
-        Ok(())
+        Ok(index)
     }
 
-    fn tls_dir(&self, id: u64) -> PathBuf {
-        self.data_dir(id).with_extension("tls")
+    fn tls_dir(&self, index: usize) -> PathBuf {
+        self.data_dir(index).with_extension("tls")
     }
 
-    fn data_dir(&self, id: u64) -> PathBuf {
-        self.dir.join(format!("m{}", id & u64::from(u32::MAX)))
+    fn data_dir(&self, index: usize) -> PathBuf {
+        self.dir.join(format!("m{}", index + 1))
     }
 
-    fn log_file(&self, id: u64) -> PathBuf {
-        self.data_dir(id).with_extension("log")
+    fn log_file(&self, index: usize) -> PathBuf {
+        self.data_dir(index).with_extension("log")
     }
 
     /// The file with the token that clients show a store with rules.
@@ -124,22 +126,22 @@ impl LocalStore {
         self.dir.join("token")
     }
 
-    fn spawn(&self, id: u64, volume_uid: &str, address: Ipv4Addr) -> anyhow::Result<Child> {
-        std::fs::create_dir_all(self.data_dir(id))?;
+    fn spawn(&self, index: usize, volume_uid: &str, address: Ipv4Addr) -> anyhow::Result<Child> {
+        std::fs::create_dir_all(self.data_dir(index))?;
         let log = File::options()
             .create(true)
             .append(true)
-            .open(self.log_file(id))?;
+            .open(self.log_file(index))?;
         let program = std::env::current_exe().context("cannot find this program")?;
         let child = Command::new(program)
             .arg("member")
             .arg("--data-dir")
-            .arg(self.data_dir(id))
+            .arg(self.data_dir(index))
             .arg("--tls-dir")
-            .arg(self.tls_dir(id))
+            .arg(self.tls_dir(index))
             .args(["--cluster-id", &self.cluster_id])
             .args(["--incarnation", &INCARNATION.to_string()])
-            .args(["--member-id", &id.to_string()])
+            .args(["--member-id", &member_id(index).to_string()])
             .args(["--volume-uid", volume_uid])
             .args(["--name", &address.to_string()])
             .args(["--listen-ip", &address.to_string()])
@@ -152,102 +154,96 @@ impl LocalStore {
     }
 
     async fn bootstrap(&self) -> anyhow::Result<()> {
-        for member in &self.members {
-            self.format(member).await?;
+        for index in 0..MEMBERS {
+            self.format(index).await?;
         }
-        let voters: Vec<_> = self
-            .members
-            .iter()
-            .map(|member| v1::Member {
-                id: member.id,
-                name: member.address.to_string(),
-            })
-            .collect();
-        let access = self.has_rules.then(|| self.new_rules()).transpose()?;
         // Once two members have begun, they may lead the third one, which then takes no rules any more.
-        for member in self.members.iter().filter(|_| access.is_some()) {
-            let access = access.clone();
+        if self.has_rules {
+            let access = Some(self.new_rules()?);
             let rules = v1::SetAccessRequest { access };
-            let mut admin = self.admin(member).await?;
-            admin.set_access(rules).await.context("set the rules")?;
+            for index in 0..MEMBERS {
+                let mut admin = self.admin(index).await?;
+                admin
+                    .set_access(rules.clone())
+                    .await
+                    .context("set the rules")?;
+            }
         }
-        for member in &self.members {
-            let mut admin = self.admin(member).await?;
-            let request = v1::InitializeRequest {
-                voters: voters.clone(),
-            };
+        for index in 0..MEMBERS {
+            let voters = (0..MEMBERS).map(|voter| self.named(voter)).collect();
+            let request = v1::InitializeRequest { voters };
+            let mut admin = self.admin(index).await?;
             admin.initialize(request).await.context("initialize")?;
         }
         self.leader().await.map(drop)
     }
 
-    async fn format(&self, member: &Member) -> anyhow::Result<()> {
+    /// Returns a member as the others know it.
+    fn named(&self, index: usize) -> v1::Member {
+        v1::Member {
+            id: member_id(index),
+            name: self.members[index].address.to_string(),
+        }
+    }
+
+    async fn format(&self, index: usize) -> anyhow::Result<()> {
         let identity = v1::Identity {
             cluster_id: self.cluster_id.clone(),
             incarnation: INCARNATION.into(),
-            member_id: member.id,
-            volume_uid: member.volume_uid.clone(),
+            member_id: member_id(index),
+            volume_uid: self.members[index].volume_uid.clone(),
         };
         let request = v1::FormatRequest {
             identity: Some(identity),
         };
-        let mut admin = self.admin(member).await?;
+        let mut admin = self.admin(index).await?;
         admin.format(request).await.context("format")?;
         Ok(())
     }
 
     /// Connects to the member's admin port. Retries until the member listens.
-    async fn admin(&self, member: &Member) -> anyhow::Result<admin::Client> {
-        let deadline = Instant::now() + START_TIMEOUT;
-        loop {
-            match self.connect(member).await {
-                Ok(client) => return Ok(client),
-                Err(error) if Instant::now() > deadline => return Err(error.into()),
-                Err(_) => sleep(ASK_AGAIN).await,
-            }
-        }
+    async fn admin(&self, index: usize) -> anyhow::Result<admin::Client> {
+        retried(START_TIMEOUT, async || self.connect(index).await).await
     }
 
-    /// Returns the index of the leader, once there is one that is ready.
-    async fn leader(&self) -> anyhow::Result<usize> {
-        let deadline = Instant::now() + START_TIMEOUT;
-        loop {
-            for (index, member) in self.members.iter().enumerate() {
-                let status = self.status(member).await;
-                if status
-                    .is_ok_and(|status| status.ready && status.raft.is_some_and(|raft| raft.leads))
-                {
-                    return Ok(index);
+    /// Returns the index of the leader and its status, once there is one that is ready.
+    async fn leader(&self) -> anyhow::Result<(usize, v1::RaftStatus)> {
+        let find = async || {
+            for index in 0..self.members.len() {
+                let status = self.ready(index).await.ok();
+                if let Some(raft) = status.and_then(|it| it.raft).filter(|raft| raft.leads) {
+                    return Ok((index, raft));
                 }
             }
-            if Instant::now() > deadline {
-                bail!("no member leads after {} s", START_TIMEOUT.as_secs());
-            }
-            sleep(ASK_AGAIN).await;
-        }
+            bail!("no member leads after {} s", START_TIMEOUT.as_secs())
+        };
+        retried(START_TIMEOUT, find).await
     }
 
-    async fn status(&self, member: &Member) -> anyhow::Result<v1::MemberStatus> {
-        let mut admin = self.connect(member).await?;
+    /// Returns the status of a member. Fails unless that is ready.
+    async fn ready(&self, index: usize) -> anyhow::Result<v1::MemberStatus> {
+        let mut admin = self.connect(index).await?;
         let watched = admin.watch_status(v1::WatchStatusRequest {}).await?;
         let status = watched.into_inner().message().await?;
-        status.context("the status stream ended at once")
+        status.filter(|it| it.ready).context("it is not ready")
     }
 
-    async fn connect(&self, member: &Member) -> Result<admin::Client, ConnectError> {
-        let address = format!("{}:{}", member.address, Ports::default().admin);
-        let name = member_name(&self.cluster_id, member.id);
-        admin::connect(&address, &name, self.operator.clone()).await
+    async fn connect(&self, index: usize) -> anyhow::Result<admin::Client> {
+        let address = &self.addresses(Ports::default().admin)[index];
+        let name = member_name(&self.cluster_id, member_id(index));
+        Ok(admin::connect(address, &name, self.operator.clone()).await?)
+    }
+
+    /// Returns the addresses of one port of all members.
+    pub fn addresses(&self, port: u16) -> Vec<String> {
+        let of = |member: &Member| format!("{}:{port}", member.address);
+        self.members.iter().map(of).collect()
     }
 
     /// Returns the members' client ports, the leader's first.
     pub async fn endpoints(&self) -> anyhow::Result<Endpoints> {
-        let leader = self.leader().await?;
-        let mut addresses: Vec<_> = self
-            .members
-            .iter()
-            .map(|member| format!("{}:{}", member.address, Ports::default().client))
-            .collect();
+        let (leader, _) = self.leader().await?;
+        let mut addresses = self.addresses(Ports::default().client);
         addresses.rotate_left(leader);
         Ok(Endpoints {
             addresses,
@@ -259,19 +255,15 @@ impl LocalStore {
         })
     }
 
-    pub async fn snapshot_leader(&self) -> anyhow::Result<v1::SnapshotResponse> {
-        let leader = self.leader().await?;
-        self.snapshot(leader).await
-    }
-
-    pub async fn snapshot(&self, index: usize) -> anyhow::Result<v1::SnapshotResponse> {
-        let mut admin = self.admin(&self.members[index]).await?;
-        Ok(admin.snapshot(v1::SnapshotRequest {}).await?.into_inner())
+    pub async fn snapshot_leader(&self) -> anyhow::Result<()> {
+        let mut admin = self.admin(self.leader().await?.0).await?;
+        admin.snapshot(v1::SnapshotRequest {}).await?;
+        Ok(())
     }
 
     /// Kills the leader's process, as a crash would. Returns the member's index.
     pub async fn kill_leader(&mut self) -> anyhow::Result<usize> {
-        let leader = self.leader().await?;
+        let (leader, _) = self.leader().await?;
         self.kill(leader).await?;
         Ok(leader)
     }
@@ -282,32 +274,19 @@ impl LocalStore {
 
     /// Returns the index of a member that does not lead.
     pub async fn follower(&self) -> anyhow::Result<usize> {
-        Ok((self.leader().await? + 1) % MEMBERS as usize)
+        Ok((self.leader().await?.0 + 1) % MEMBERS)
     }
 
     pub async fn start_again(&mut self, index: usize) -> anyhow::Result<()> {
-        let Member {
-            id,
-            volume_uid,
-            address,
-            ..
-        } = &self.members[index];
-        let process = self.spawn(*id, volume_uid, *address)?;
-        self.members[index].process = process;
-        self.ready(index).await.map(drop)
+        let member = &self.members[index];
+        self.members[index].process = self.spawn(index, &member.volume_uid, member.address)?;
+        self.until_ready(index).await
     }
 
-    async fn ready(&self, index: usize) -> anyhow::Result<v1::MemberStatus> {
-        let deadline = Instant::now() + READY_TIMEOUT;
-        loop {
-            match self.status(&self.members[index]).await {
-                Ok(status) if status.ready => return Ok(status),
-                _ if Instant::now() > deadline => {
-                    bail!("a member is not ready\n{}", self.last_words())
-                }
-                _ => sleep(ASK_AGAIN).await,
-            }
-        }
+    async fn until_ready(&self, index: usize) -> anyhow::Result<()> {
+        let ready = retried(READY_TIMEOUT, async || self.ready(index).await).await;
+        let told = |_| anyhow!("a member is not ready\n{}", self.last_words());
+        ready.map(drop).map_err(told)
     }
 
     pub fn members(&self) -> usize {
@@ -320,21 +299,15 @@ impl LocalStore {
 
     /// Starts to measure the highest memory use anew, if the system allows that.
     pub fn forget_resident_bytes(&self) {
-        for member in &self.members {
-            if let Some(pid) = member.process.id() {
-                let _ = std::fs::write(format!("/proc/{pid}/clear_refs"), "5");
-            }
+        for pid in self.processes() {
+            let _ = std::fs::write(format!("/proc/{pid}/clear_refs"), "5");
         }
     }
 
     /// Returns the most memory that any member has held since `forget_resident_bytes`.
     pub fn resident_bytes_max(&self) -> u64 {
-        self.members
-            .iter()
-            .filter_map(|member| process::memory(member.process.id()?).ok())
-            .map(|memory| memory.resident_bytes_max)
-            .max()
-            .unwrap_or(0)
+        let all = self.processes().into_iter().flat_map(process::memory);
+        all.map(|it| it.resident_bytes_max).max().unwrap_or(0)
     }
 
     /// Returns the members' process ids.
@@ -346,13 +319,31 @@ impl LocalStore {
     /// Returns the end of each member's log, which shows what went wrong.
     fn last_words(&self) -> String {
         let mut words = String::new();
-        for member in &self.members {
-            let text = std::fs::read_to_string(self.log_file(member.id)).unwrap_or_default();
+        for index in 0..self.members.len() {
+            let text = std::fs::read_to_string(self.log_file(index)).unwrap_or_default();
             let lines: Vec<_> = text.lines().collect();
             let last = lines[lines.len().saturating_sub(5)..].join("\n  ");
-            words += &format!("member {}:\n  {last}\n", member.id & u64::from(u32::MAX));
+            words += &format!("member {}:\n  {last}\n", index + 1);
         }
         words
+    }
+}
+
+fn member_id(index: usize) -> u64 {
+    (u64::from(INCARNATION) << 32) + index as u64 + 1
+}
+
+/// Asks again and again until that succeeds. After `patience` it returns the last error.
+async fn retried<T>(
+    patience: Duration,
+    ask: impl AsyncFn() -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    let deadline = Instant::now() + patience;
+    loop {
+        match ask().await {
+            Err(_) if Instant::now() <= deadline => sleep(ASK_AGAIN).await,
+            answer => return answer,
+        }
     }
 }
 

@@ -23,7 +23,7 @@ impl LocalStore {
             name: name.to_owned(),
             ..v1::BackupRequest::default()
         };
-        let mut admin = self.admin(&self.members[index]).await?;
+        let mut admin = self.admin(index).await?;
         let mut stream = admin.backup(request).await?.into_inner();
         while let Some(progress) = stream.message().await? {
             if let Some(facts) = progress.facts {
@@ -43,7 +43,7 @@ impl LocalStore {
             destination: Some(destination(bucket)),
             ..Default::default()
         };
-        let mut admin = self.admin(&self.members[index]).await?;
+        let mut admin = self.admin(index).await?;
         let mut stream = admin.ship_log(request).await?.into_inner();
         self.until_shipped(&mut stream).await?;
         Ok(stream)
@@ -54,8 +54,7 @@ impl LocalStore {
         &self,
         stream: &mut Streaming<v1::LogShipped>,
     ) -> anyhow::Result<()> {
-        let leader = self.status(&self.members[self.leader().await?]).await?;
-        let written = leader.raft.context("Raft is not running")?.committed_index;
+        let written = self.leader().await?.1.committed_index;
         while let Some(told) = stream.message().await? {
             if told
                 .shipped_to
@@ -69,9 +68,7 @@ impl LocalStore {
 
     /// Returns the current term, which rises with every election.
     pub async fn term(&self) -> anyhow::Result<u64> {
-        let leader = self.leader().await?;
-        let raft = self.status(&self.members[leader]).await?.raft;
-        Ok(raft.context("Raft is not running")?.term)
+        Ok(self.leader().await?.1.term)
     }
 }
 

@@ -11,7 +11,6 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use super::LocalStore;
-use member::config::Ports;
 use member::process::{self, Memory};
 
 /// Longest wait until no member writes any more.
@@ -55,15 +54,6 @@ impl LocalStore {
         })
     }
 
-    pub fn health_addresses(&self) -> Vec<String> {
-        let port = Ports::default().health;
-        let of = |address| format!("{address}:{port}");
-        self.members
-            .iter()
-            .map(|member| of(member.address))
-            .collect()
-    }
-
     /// Waits until logs and snapshots are written. Returns how long that took.
     pub async fn rest(&self) -> anyhow::Result<Duration> {
         let begin = Instant::now();
@@ -88,7 +78,7 @@ impl LocalStore {
 
     /// Returns the directory in use on the member's volume.
     fn home(&self, index: usize) -> anyhow::Result<PathBuf> {
-        let volume = self.data_dir(self.members[index].id);
+        let volume = self.data_dir(index);
         let current = fs::read_to_string(volume.join("CURRENT"))?;
         Ok(volume.join(current.trim()))
     }

@@ -13,6 +13,7 @@ use crate::cli::bench::load::Kind;
 use crate::cli::bench::report::Figures;
 use crate::cli::bench::scrape::{gauge_during, heartbeats_missed};
 use crate::cli::bench::store::bucket::without_store;
+use member::config::Ports;
 
 const UNSHIPPED: &str = "taskstore_log_unshipped_milliseconds";
 
@@ -60,7 +61,7 @@ impl Suite {
         figures.add("restore_seconds", self.restore(bucket).await?);
 
         let term = store.term().await?;
-        let addresses = store.health_addresses();
+        let addresses = store.addresses(Ports::default().health);
         let before = creates.run_for(time).await?;
         let missed = heartbeats_missed(&addresses).await?;
         let busy = store.back_up(follower, bucket, "busy");
