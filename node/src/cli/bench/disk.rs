@@ -1,8 +1,9 @@
-//! Measures the disk alone: appends as many bytes as a task has, each time with an fdatasync.
+//! Measures the disk alone: how fast it appends as many bytes as a task has, each time with an fdatasync, and what a
+//! folder holds.
 
-use std::fs::File;
-use std::io::Write;
-use std::path::Path;
+use std::fs::{self, File, Metadata};
+use std::io::{self, Seek, SeekFrom, Write};
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 const MEASURE_FOR: Duration = Duration::from_millis(500);
@@ -10,15 +11,14 @@ const MEASURE_FOR: Duration = Duration::from_millis(500);
 const FILE_BYTES: usize = 16 << 20;
 
 /// Returns how many appends with fdatasync the disk does per second.
-pub fn fdatasync_per_second(dir: &Path, bytes: usize) -> std::io::Result<f64> {
+pub fn fdatasync_per_second(dir: &Path, bytes: usize) -> io::Result<f64> {
     let path = dir.join("fdatasync.probe");
     let measured = measure(&path, bytes);
-    std::fs::remove_file(&path)?;
+    fs::remove_file(&path)?;
     measured
 }
 
-fn measure(path: &Path, bytes: usize) -> std::io::Result<f64> {
-    use std::io::{Seek, SeekFrom};
+fn measure(path: &Path, bytes: usize) -> io::Result<f64> {
     let mut file = File::create(path)?;
     file.write_all(&vec![0; FILE_BYTES])?;
     file.sync_all()?;
@@ -37,4 +37,20 @@ fn measure(path: &Path, bytes: usize) -> std::io::Result<f64> {
         writes += 1;
     }
     Ok(f64::from(writes) / begin.elapsed().as_secs_f64())
+}
+
+/// Returns all files below a folder.
+pub fn files(folder: &Path) -> io::Result<Vec<(PathBuf, Metadata)>> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        match entry.metadata() {
+            Ok(of) if of.is_dir() => found.extend(files(&entry.path())?),
+            Ok(of) => found.push((entry.path(), of)),
+            // The file was deleted meanwhile.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(found)
 }

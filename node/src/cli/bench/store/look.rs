@@ -1,9 +1,8 @@
 //! Measures what the members hold in memory and on disk, and how much they have written.
 
 use std::fs;
-use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
@@ -11,6 +10,7 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use super::LocalStore;
+use crate::cli::bench::disk::files;
 use member::process::{self, Memory};
 
 /// Longest wait until no member writes any more.
@@ -47,10 +47,14 @@ impl LocalStore {
 
     pub fn disk(&self, index: usize) -> anyhow::Result<DiskUse> {
         let home = self.home(index)?;
+        let taken = |folder| -> anyhow::Result<u64> {
+            let files = files(&home.join(folder))?;
+            Ok(files.iter().map(|(_, of)| of.blocks() * 512).sum())
+        };
         Ok(DiskUse {
-            log_bytes: taken(&home.join("log"))?,
-            snapshot_bytes: taken(&home.join("snapshots"))?,
-            spill_bytes: taken(&home.join("image")).unwrap_or(0),
+            log_bytes: taken("log")?,
+            snapshot_bytes: taken("snapshots")?,
+            spill_bytes: taken("image").unwrap_or(0),
         })
     }
 
@@ -82,19 +86,4 @@ impl LocalStore {
         let current = fs::read_to_string(volume.join("CURRENT"))?;
         Ok(volume.join(current.trim()))
     }
-}
-
-fn taken(dir: &Path) -> io::Result<u64> {
-    let mut bytes = 0;
-    for entry in fs::read_dir(dir)? {
-        let entry = entry?;
-        bytes += match entry.metadata() {
-            Ok(of) if of.is_dir() => taken(&entry.path())?,
-            Ok(of) => of.blocks() * 512,
-            // The file was deleted meanwhile.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
-            Err(error) => return Err(error),
-        };
-    }
-    Ok(bytes)
 }

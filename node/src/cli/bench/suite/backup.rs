@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 
 use super::{BACKGROUND_CLIENTS, Suite};
+use crate::cli::bench::disk::files;
 use crate::cli::bench::load::Kind;
 use crate::cli::bench::report::Figures;
 use crate::cli::bench::scrape::{gauge_during, heartbeats_missed};
@@ -52,9 +53,8 @@ impl Suite {
         let most = store.memory(follower)?.resident_bytes_max;
         figures.add("backup_memory_bytes", most.saturating_sub(at_rest));
 
-        let (backup_bytes, copy_seconds) = copied(bucket, &self.dir.join("copy"))?;
-        figures.add("backup_bytes", backup_bytes);
-        figures.add("copy_seconds", copy_seconds);
+        figures.add("backup_bytes", bytes(bucket)?);
+        figures.add("copy_seconds", copied(bucket, &self.dir.join("copy"))?);
         let begin = Instant::now();
         without_store(&["backup", "drill"], bucket).await?;
         figures.add("drill_seconds", begin.elapsed().as_secs_f64());
@@ -123,37 +123,20 @@ impl Drop for Folder {
     }
 }
 
-/// Copies a folder with fsync, and removes the copy. Returns the bytes and the seconds that it took.
-fn copied(from: &Path, to: &Path) -> io::Result<(u64, f64)> {
+/// Copies a folder with fsync, and removes the copy. Returns the seconds that it took.
+fn copied(from: &Path, to: &Path) -> anyhow::Result<f64> {
     let begin = Instant::now();
-    let bytes = walk(from, &mut |file| {
-        let name = file.strip_prefix(from).map_err(io::Error::other)?;
-        let target = to.join(name);
+    for (file, _) in files(from)? {
+        let target = to.join(file.strip_prefix(from)?);
         fs::create_dir_all(target.parent().unwrap_or(to))?;
         fs::copy(file, &target)?;
-        File::open(&target)?.sync_all()
-    })?;
+        File::open(&target)?.sync_all()?;
+    }
     let seconds = begin.elapsed().as_secs_f64();
     fs::remove_dir_all(to)?;
-    Ok((bytes, seconds))
+    Ok(seconds)
 }
 
 fn bytes(folder: &Path) -> io::Result<u64> {
-    walk(folder, &mut |_| Ok(()))
-}
-
-/// Visits all files, and returns their total size.
-fn walk(folder: &Path, visit: &mut impl FnMut(&Path) -> io::Result<()>) -> io::Result<u64> {
-    let mut bytes = 0;
-    for entry in fs::read_dir(folder)? {
-        let entry = entry?;
-        let of = entry.metadata()?;
-        if of.is_dir() {
-            bytes += walk(&entry.path(), visit)?;
-        } else {
-            visit(&entry.path())?;
-            bytes += of.len();
-        }
-    }
-    Ok(bytes)
+    Ok(files(folder)?.iter().map(|(_, of)| of.len()).sum())
 }
