@@ -79,11 +79,11 @@ impl Measured {
         }
     }
 
-    /// Returns the steps per second between `from` and the end.
-    pub fn steps_per_second(&self, from: Instant) -> f64 {
+    /// Returns the steps per second between two moments.
+    pub fn steps_per_second(&self, from: Instant, to: Instant) -> f64 {
         let times = self.steps.iter().map(|(at, _)| *at);
-        let counted = times.filter(|at| (from..self.ended).contains(at)).count();
-        counted as f64 / (self.ended - from).as_secs_f64()
+        let counted = times.filter(|at| (from..to).contains(at)).count();
+        counted as f64 / (to - from).as_secs_f64()
     }
 
     /// Returns the longest time in which no step ended, between `from` and the end.

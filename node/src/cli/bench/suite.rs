@@ -1,6 +1,6 @@
 //! Runs the rows of the bench one after another.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
@@ -90,16 +90,12 @@ impl Suite {
         Ok(())
     }
 
-    async fn endpoints(&self) -> anyhow::Result<Endpoints> {
-        match &self.store {
-            Some(store) => store.endpoints().await,
-            None => self.args.store.endpoints(),
-        }
-    }
-
     /// Returns lists of endpoints that spread the clients over the members, as a Service does.
     async fn spread(&self) -> anyhow::Result<Vec<Endpoints>> {
-        let endpoints = self.endpoints().await?;
+        let endpoints = match &self.store {
+            Some(store) => store.endpoints().await?,
+            None => self.args.store.endpoints()?,
+        };
         let turned = |by: usize| {
             let mut turned = endpoints.clone();
             turned.addresses.rotate_left(by);
@@ -134,8 +130,10 @@ impl Suite {
         if let Some(store) = &self.store {
             store.forget_resident_bytes();
         }
-        let dir: &Path = &self.dir;
-        Ok(disk::fdatasync_per_second(dir, self.args.payload_bytes)?)
+        Ok(disk::fdatasync_per_second(
+            &self.dir,
+            self.args.payload_bytes,
+        )?)
     }
 
     async fn creates(&self) -> anyhow::Result<()> {
@@ -164,9 +162,8 @@ impl Suite {
 
     async fn measure(&self, workload: &str, load: Load) -> anyhow::Result<()> {
         let fdatasync = self.begin_row()?;
-        let (clients, batch) = (load.clients, load.batch);
         let measured = load.run_for(Duration::from_secs(self.args.seconds)).await?;
-        self.figures(workload, clients, batch, &measured, fdatasync)
+        self.figures(workload, &load, &measured, fdatasync)
             .print_row(self.args.json);
         self.warn(&measured);
         Ok(())
@@ -186,10 +183,10 @@ impl Suite {
             ..load.clone()
         };
         held.fill(SNAPSHOT_TASKS).await?;
-        let (mut measured, cuts) = self.creates_during_cuts(store, load).await?;
+        let (mut measured, cuts) = self.creates_during_cuts(store, &load).await?;
         // Only creates during a snapshot count here.
         measured.latency_us = during(&measured, &cuts)?;
-        let mut figures = self.figures("snapshot", BACKGROUND_CLIENTS, 1, &measured, fdatasync);
+        let mut figures = self.figures("snapshot", &load, &measured, fdatasync);
         figures.add("snapshots", cuts.len());
         figures.print_row(self.args.json);
         self.warn(&measured);
@@ -201,7 +198,7 @@ impl Suite {
     async fn creates_during_cuts(
         &self,
         store: &LocalStore,
-        load: Load,
+        load: &Load,
     ) -> anyhow::Result<(Measured, Vec<Span>)> {
         let until = Instant::now() + Duration::from_secs(1 + self.args.seconds);
         let cutting = async {
@@ -227,7 +224,7 @@ impl Suite {
         let (before, after) = (Duration::from_secs(2), Duration::from_secs(5));
         let (measured, killed, from) = load.run_around(before, store.kill_leader(), after).await?;
         store.start_again(killed).await?;
-        let mut figures = self.figures("leader-kill", BACKGROUND_CLIENTS, 1, &measured, fdatasync);
+        let mut figures = self.figures("leader-kill", &load, &measured, fdatasync);
         // The longest time without an acknowledged create.
         let gap = measured.longest_gap(from);
         figures.add("write_gap_ms", gap.as_secs_f64() * 1_000.0);
@@ -236,22 +233,15 @@ impl Suite {
         Ok(())
     }
 
-    fn figures(
-        &self,
-        workload: &str,
-        clients: usize,
-        batch: usize,
-        measured: &Measured,
-        fdatasync: f64,
-    ) -> Figures {
+    fn figures(&self, workload: &str, load: &Load, measured: &Measured, fdatasync: f64) -> Figures {
         let (args, store) = (&self.args, self.store.as_ref());
         let members = store.map_or(args.store.endpoints.len(), LocalStore::members);
         let resident_bytes_max = store.map_or(0, LocalStore::resident_bytes_max);
         let mut figures = Figures::of(workload);
-        figures.add("protocol", self.protocol.as_str());
+        figures.add("protocol", self.protocol);
         figures.add("members", members);
-        figures.add("clients", clients);
-        figures.add("batch", batch);
+        figures.add("clients", load.clients);
+        figures.add("batch", load.batch);
         figures.add("payload_bytes", args.payload_bytes);
         figures.add("cycles_per_second", measured.per_second());
         figures.add("create_p50_ms", ms(&measured.latency_us, 50.0));

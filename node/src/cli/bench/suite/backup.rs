@@ -71,7 +71,7 @@ impl Suite {
         let missed = heartbeats_missed(&addresses).await? - missed;
         let after = creates.run_for(time).await?;
         let per_second = (before.per_second() + after.per_second()) / 2.0;
-        let ratio = during.steps_per_second(from) / per_second;
+        let ratio = during.steps_per_second(from, during.ended) / per_second;
         figures.add("creates_per_second", per_second);
         figures.add("creates_during_backup_ratio", ratio);
         figures.add("heartbeats_missed", missed);

@@ -3,7 +3,6 @@
 
 use std::time::{Duration, Instant};
 
-use load::clients::Measured;
 use serde::Serialize;
 
 use super::{BACKGROUND_CLIENTS, Suite};
@@ -18,7 +17,7 @@ const PARTS: u32 = 10;
 const LAST_PARTS: usize = 3;
 
 /// Figures at the end of one part of the time, from the members that use most.
-#[derive(Debug, Clone, Copy, Serialize)]
+#[derive(Debug, Clone, Copy, Default, Serialize)]
 struct Part {
     cycles_per_second: f64,
     resident_bytes: u64,
@@ -47,12 +46,9 @@ impl Suite {
             .await?;
         let mut parts = Vec::new();
         let mut since = from;
-        for (until, part) in looks {
-            let cycles_per_second = cycles(&measured, batch, since, until);
-            parts.push(Part {
-                cycles_per_second,
-                ..part
-            });
+        for (until, mut part) in looks {
+            part.cycles_per_second = measured.steps_per_second(since, until) * batch as f64;
+            parts.push(part);
             since = until;
         }
         let last = &parts[parts.len() - LAST_PARTS..];
@@ -76,23 +72,13 @@ impl Suite {
 }
 
 fn look(store: &LocalStore) -> anyhow::Result<Part> {
-    let mut most = Part {
-        cycles_per_second: 0.0,
-        resident_bytes: 0,
-        disk_bytes: 0,
-    };
+    let mut most = Part::default();
     for index in 0..store.members() {
         let disk = store.disk(index)?;
         most.resident_bytes = most.resident_bytes.max(store.memory(index)?.resident_bytes);
         most.disk_bytes = most.disk_bytes.max(disk.bytes());
     }
     Ok(most)
-}
-
-fn cycles(measured: &Measured, batch: usize, from: Instant, to: Instant) -> f64 {
-    let is_in = |(at, _): &&(Instant, Duration)| *at > from && *at <= to;
-    let steps = measured.steps.iter().filter(is_in).count();
-    (steps * batch) as f64 / (to - from).as_secs_f64()
 }
 
 fn ratio(values: impl Iterator<Item = u64> + Clone) -> f64 {

@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 use super::{BACKGROUND_CLIENTS, Suite, during, ms};
 use crate::cli::bench::load::{Kind, Load};
 use crate::cli::bench::report::Figures;
-use crate::cli::bench::store::LocalStore;
 
 /// After this time members are idle, and their memory is what a member needs without tasks.
 const IDLE: Duration = Duration::from_secs(2);
@@ -26,20 +25,6 @@ impl Suite {
         let Some(mut store) = self.store.take() else {
             return Ok(());
         };
-        self.measure_volume(&mut store, held, creates, &mut figures)
-            .await?;
-        self.store = Some(store);
-        figures.print(self.args.json);
-        Ok(())
-    }
-
-    async fn measure_volume(
-        &self,
-        store: &mut LocalStore,
-        held: Load,
-        creates: Load,
-        figures: &mut Figures,
-    ) -> anyhow::Result<()> {
         let (tasks, time) = (self.args.tasks, Duration::from_secs(self.args.seconds));
         tokio::time::sleep(IDLE).await;
         let follower = store.follower().await?;
@@ -68,7 +53,15 @@ impl Suite {
         let task_bytes = tasks * self.args.payload_bytes * store.members();
         let ratio = written as f64 / task_bytes as f64;
         figures.add("written_per_task_byte", ratio);
-        restart(store, follower, figures).await?;
+
+        // The member is killed, as by a crash. The time counts from the start of the new process until it is ready.
+        store.kill(follower).await?;
+        let begin = Instant::now();
+        store.start_again(follower).await?;
+        figures.add("restart_ready_seconds", begin.elapsed().as_secs_f64());
+        figures.add("restart_at_ready", store.memory(follower)?);
+        store.rest().await?;
+        figures.add("restart_at_rest", store.memory(follower)?);
 
         let claimer = Load {
             kind: Kind::Claim,
@@ -87,7 +80,7 @@ impl Suite {
 
         let alone = creates.run_for(time).await?;
         figures.add("create_alone", latency(&alone.latency_us));
-        let (cut, cuts) = self.creates_during_cuts(store, creates.clone()).await?;
+        let (cut, cuts) = self.creates_during_cuts(&store, &creates).await?;
         figures.add("create_during_cut", latency(&during(&cut, &cuts)?));
         let cutting: Duration = cuts.iter().map(|(from, to)| *to - *from).sum();
         let cut_seconds = cutting.as_secs_f64() / cuts.len().max(1) as f64;
@@ -107,6 +100,8 @@ impl Suite {
         let errors: u64 = all.iter().map(|measured| measured.errors).sum();
         figures.add("errors", errors);
         all.iter().for_each(|measured| self.warn(measured));
+        figures.print(self.args.json);
+        self.store = Some(store);
         Ok(())
     }
 }
@@ -118,24 +113,4 @@ fn latency(us: &Histogram<u64>) -> Value {
         "max_ms": us.max() as f64 / 1_000.0,
         "count": us.len(),
     })
-}
-
-/// Kills the member, as a crash would, and starts it again. The time is measured from the start of the new process
-/// until the member is ready.
-async fn restart(
-    store: &mut LocalStore,
-    index: usize,
-    figures: &mut Figures,
-) -> anyhow::Result<()> {
-    store.kill(index).await?;
-    let begin = Instant::now();
-    store.start_again(index).await?;
-    let ready_seconds = begin.elapsed().as_secs_f64();
-    let at_ready = store.memory(index)?;
-    store.rest().await?;
-    let at_rest = store.memory(index)?;
-    figures.add("restart_ready_seconds", ready_seconds);
-    figures.add("restart_at_ready", at_ready);
-    figures.add("restart_at_rest", at_rest);
-    Ok(())
 }
