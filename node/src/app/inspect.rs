@@ -33,39 +33,29 @@ pub async fn look(member: &Member, volume: &Arc<Volume>) -> Result<Phase, StartE
     let Some(home) = disk::stamped(volume).await? else {
         return Ok(Phase::Blank);
     };
-    let stamp = home.stamp();
-    if let Some(difference) = stamp.identity.difference(&member.config.member) {
-        let reason = match read(&home, &of_another(&stamp)).await {
-            Ok((raft, _)) => {
-                member.note_inspected(Inspected {
-                    raft,
-                    is_initialized: stamp.is_initialized,
-                    stamped: Some(stamp.identity),
-                });
-                difference
-            }
-            Err(StartError::Io(error)) => return Err(error.into()),
-            Err(error) => format!("{difference}, and cannot be read: {error}"),
-        };
-        return Err(StartError::Damaged(reason));
+    let mut stamp = home.stamp();
+    let difference = stamp.identity.difference(&member.config.member);
+    // Another member's volume is read even if that member was removed. The user may want to go on from it.
+    if difference.is_some() {
+        stamp.is_removed = false;
     }
-    let (raft, is_empty) = read(&home, &stamp).await?;
+    let (raft, is_empty) = match (read(&home, &stamp).await, &difference) {
+        (Ok(read), _) => read,
+        (Err(error @ StartError::Io(_)), _) | (Err(error), None) => return Err(error),
+        (Err(error), Some(difference)) => {
+            let reason = format!("{difference}, and cannot be read: {error}");
+            return Err(StartError::Damaged(reason));
+        }
+    };
     member.note_inspected(Inspected {
         raft,
         is_initialized: stamp.is_initialized,
-        stamped: None,
+        stamped: difference.is_some().then_some(stamp.identity),
     });
-    Ok(match is_empty {
-        true => Phase::Empty,
-        false => Phase::Recovering,
-    })
-}
-
-/// Another member's volume is read even if that member was removed. The user may want to go on from it.
-fn of_another(stamp: &Stamp) -> Stamp {
-    Stamp {
-        is_removed: false,
-        ..stamp.clone()
+    match difference {
+        Some(difference) => Err(StartError::Damaged(difference)),
+        None if is_empty => Ok(Phase::Empty),
+        None => Ok(Phase::Recovering),
     }
 }
 
