@@ -29,7 +29,7 @@ pub fn create_batch(request: v1::CreateBatchRequest, arrival: Arrival) -> Checke
     // Everything else of a task is small.
     let sizes = tasks
         .iter()
-        .map(|(task, extras)| task.payload.len() + extras.details.len());
+        .map(|(task, extras)| task.payload.len() + extras.bytes());
     REQUEST.fits("tasks", sizes.sum(), BATCH_BYTES_MAX)?;
     Ok(create_all(namespace, queue, tasks, arrival))
 }
