@@ -12,10 +12,11 @@ from celery.states import READY_STATES, SUCCESS
 from kombu.utils.encoding import bytes_to_str, ensure_bytes
 
 from taskstore.errors import OutcomeUnknownError, StoreError, UnavailableError
-from taskstore.records import Add, Put, Unchanged
+from taskstore.records import Put, Unchanged
 
 from .address import SCHEME, Address
-from .clients import changed, remove, store, values
+from .chords import Chord
+from .clients import changed, expire, store, values
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -24,6 +25,8 @@ if TYPE_CHECKING:
 
 WAIT_SECONDS = 1.0
 """How long one request waits for a change. In between, Celery looks whether an earlier task has failed."""
+CHORD_SECONDS = 30 * 86_400
+"""How long a chord may take, unless `result_chord_expires` says so. Its records go when it ends."""
 
 
 class Backend(KeyValueStoreBackend):
@@ -93,21 +96,33 @@ class Backend(KeyValueStoreBackend):
         return written.done
 
     def delete(self, key: str) -> None:
-        """Forget a value, and with the counter of a chord its parts."""
-        self.client.delete(key)
-        if key.startswith(self.chord_keyprefix):
-            remove(self.client, f"{key}/")
+        """Forget a value. Celery ends a chord by that, and its results then stay as long as others."""
+        if not key.startswith(self.chord_keyprefix):
+            self.client.delete(key)
+            return
+        parts = self._chord(key).close()
+        if self.expires:
+            expire(self.client, [self.get_key_for_task(part) for part in parts], self.expires)
 
     @property
     def _chord_seconds(self) -> float:
-        return self.app.conf.get("result_chord_expires") or self.expires or 0
+        given = self.app.conf.get("result_chord_expires")
+        seconds = CHORD_SECONDS if given is None else self.prepare_expires(given)
+        return max(seconds, self.expires) if seconds and self.expires else 0
+
+    def _chord(self, key: str) -> Chord:
+        return Chord(self.client, key, self._chord_seconds)
+
+    def _apply_chord_incr(self, header_result_args: Sequence[Any], body: Any, **_: Any) -> None:  # noqa: ARG002
+        """Note the parts of a chord before they are sent."""
+        self.ensure_chords_allowed()
+        header = self.app.GroupResult(*header_result_args)
+        saved = ensure_bytes(self.encode({"result": header.as_tuple()}))
+        self._put(self.get_key_for_group(header.id), saved, self._chord_seconds)
 
     def set_chord_size(self, group_id: str, chord_size: int) -> None:
-        """Subtract the number of parts, so that the counter is 0 when all of them are finished.
-
-        Celery knows the number only when it sends the last part. Others may be finished by then.
-        """
-        self.client.add(self.get_key_for_chord(group_id), -chord_size, ttl=self._chord_seconds)
+        """Note how many parts a chord has."""
+        self._chord(self.get_key_for_chord(group_id)).set_size(chord_size)
 
     def on_chord_part_return(self, request: Any, state: str, result: Any, **named: Any) -> None:
         """Count a finished part of a chord, and start the body after the last one.
@@ -116,29 +131,16 @@ class Backend(KeyValueStoreBackend):
         """
         if not request.group or not request.chord:
             return
-        key = self.get_key_for_chord(request.group)
-        part = f"{key}/{request.id}"
-        seconds = self._chord_seconds
-        counted = self.client.write(
-            Put(part, b"", seconds), Add(key, ttl=seconds), when=[Unchanged(part, revision=0)]
-        )
-        if (counted.added[0] if counted.done else int(self.get(key) or -1)) == 0:
+        chord = self._chord(self.get_key_for_chord(request.group))
+        # The last part needs all results, so they stay as long as the chord.
+        found = values(self.client, [self.get_key_for_task(request.id)] if self.expires else [])
+        if chord.count(request.id, *(Put(key, value, chord.seconds) for key, value in found.items())):
             request.chord["chord_size"] = 0
             super().on_chord_part_return(request, state, result, **named)
-        elif self.expires and seconds > self.expires:
-            self.expire(self.get_key_for_task(request.id), seconds)  # The last part needs all results.
 
     def incr(self, key: str) -> int:  # noqa: ARG002
         """Return the counter. Celery asks for it only after the last part."""
         return 0
-
-    def expire(self, key: str, value: float | None) -> None:
-        """Let a value end at another time than `result_expires`."""
-        if value == self.expires or key.startswith(self.chord_keyprefix):
-            return  # That is so since the value was set.
-        record = self.client.record(key)
-        if record:
-            self._put(key, record.value, value)
 
     def wait_for(
         self,

@@ -11,8 +11,9 @@ import threading
 from functools import cache, lru_cache
 from typing import TYPE_CHECKING
 
+from taskstore.batches import batches
 from taskstore.errors import StoreError
-from taskstore.records import Delete, Position, Record
+from taskstore.records import Delete, Position, Put, Record
 from taskstore.store import AsyncStore, Store
 
 if TYPE_CHECKING:
@@ -69,8 +70,17 @@ def changed(store: Store, after: Position, wait: float) -> Position:
         return store.position(after.prefix)
 
 
-def remove(store: Store, prefix: str) -> None:
-    """Remove all records whose keys start like this."""
+def remove(store: Store, prefix: str) -> list[str]:
+    """Remove all records whose keys start like this. Return the keys."""
     keys = [record.key for record in store.records(prefix, limit=None)]
     for start in range(0, len(keys), EFFECTS_MAX):
         store.write(*map(Delete, keys[start : start + EFFECTS_MAX]))
+    return keys
+
+
+def expire(store: Store, keys: Sequence[str], seconds: float) -> None:
+    """Let those records that exist end so long from now."""
+    found = list(values(store, keys).items())
+    sizes = [len(key.encode()) + len(value) for key, value in found]
+    for batch in batches(([item] for item in range(len(found))), sizes):
+        store.write(*(Put(*found[item], seconds) for item in batch))

@@ -1,0 +1,77 @@
+"""Chords that are long, large or sent twice. The tests take the steps of the workers, in a fixed order."""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta, timezone
+from typing import TYPE_CHECKING, Any
+
+import pytest
+from celery import Celery, chord
+from celery.app.task import Context
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from conftest import Member
+
+    from taskstore import Store, Task
+
+RESULT_SECONDS = 600
+
+
+@pytest.fixture
+def app(member: Member, namespace: str) -> Iterator[Any]:
+    url = f"taskstore+http://{member.endpoint}/{namespace}"
+    with Celery("shop", broker=url, backend=url) as app:
+        app.conf.result_expires = RESULT_SECONDS
+        yield app
+        app.backend.client.close()
+
+
+def frozen(app: Any, parts: int) -> Any:
+    """Return a chord with its ids, as a chain has it."""
+    header = [app.signature("part", args=(number,)) for number in range(parts)]
+    whole = chord(header, app.signature("total"), app=app)
+    whole.freeze()
+    return whole
+
+
+def take(store: Store) -> list[Task]:
+    return store.claim("celery", tasks_max=100, lease=3_600)
+
+
+def finish(app: Any, part: Task) -> None:
+    """Do what a worker does after a part, whose result is its argument."""
+    (number,), _, canvas = app.backend.decode(part.payload["body"])
+    request = Context(part.payload["headers"], chord=canvas["chord"])
+    app.backend.mark_as_done(request.id, number, request)
+
+
+def bodies(app: Any, store: Store) -> list[list[int]]:
+    """Return what each body gets that was sent."""
+    return [app.backend.decode(task.payload["body"])[0][0] for task in take(store)]
+
+
+def lives(store: Store) -> dict[str, timedelta]:
+    """Return how long each record of the backend stays."""
+    now = datetime.now(timezone.utc)
+    return {record.key: record.expires - now for record in store.records(limit=None) if record.expires}
+
+
+def test_what_a_chord_needs_outlasts_other_results_until_its_end(app: Any, store: Store) -> None:
+    frozen(app, 2).apply_async()
+    first, last = take(store)
+    finish(app, first)
+    kept = lives(store)
+    assert app.backend.get_key_for_task(first.payload["headers"]["id"]) in kept
+    assert min(kept.values()) > timedelta(days=29), kept
+    finish(app, last)
+    assert bodies(app, store) == [[0, 1]]
+    assert max(lives(store).values()) <= timedelta(seconds=RESULT_SECONDS + 1)
+
+
+def test_an_app_says_how_long_its_chords_may_take(app: Any, store: Store) -> None:
+    app.conf.result_chord_expires = timedelta(days=90)
+    frozen(app, 2).apply_async()
+    finish(app, take(store)[0])
+    assert min(lives(store).values()) > timedelta(days=89)
