@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import threading
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any
 
 import pytest
 from celery import Celery, chord
 from celery.app.task import Context
+from conftest import PATIENCE
+
+from taskstore.celery.chords import Chord
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -75,3 +79,46 @@ def test_an_app_says_how_long_its_chords_may_take(app: Any, store: Store) -> Non
     frozen(app, 2).apply_async()
     finish(app, take(store)[0])
     assert min(lives(store).values()) > timedelta(days=89)
+
+
+@pytest.mark.parametrize("order", [(0, 1, 2, 3), (0, 2, 1, 3), (2, 0, 3, 1)])
+def test_a_header_that_is_sent_twice_has_one_body(app: Any, store: Store, order: tuple[int, ...]) -> None:
+    whole = frozen(app, 2)
+    whole.apply_async()
+    whole.apply_async()
+    parts = take(store)
+    assert len({part.payload["headers"]["id"] for part in parts}) == 2
+    for number in order:
+        finish(app, parts[number])
+    assert bodies(app, store) == [[0, 1]]
+    assert max(lives(store).values()) <= timedelta(seconds=RESULT_SECONDS + 1), "late parts leave nothing"
+
+
+def test_a_chord_that_is_sent_after_its_end_runs_again(app: Any, store: Store) -> None:
+    whole = frozen(app, 2)
+    for _ in range(2):
+        whole.apply_async()
+        for part in take(store):
+            finish(app, part)
+        assert bodies(app, store) == [[0, 1]]
+
+
+def test_a_part_that_ends_twice_at_the_same_time_sends_one_body(
+    app: Any, store: Store, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    frozen(app, 1).apply_async()
+    (part,) = take(store)
+    both = threading.Barrier(2, timeout=PATIENCE)
+    count = Chord.count
+
+    def count_and_wait(*given: Any) -> bool:
+        is_last = count(*given)
+        both.wait()
+        return is_last
+
+    monkeypatch.setattr(Chord, "count", count_and_wait)
+    other = threading.Thread(target=finish, args=(app, part))
+    other.start()
+    finish(app, part)
+    other.join()
+    assert bodies(app, store) == [[0]]

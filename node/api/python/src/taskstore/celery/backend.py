@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from celery.backends.base import KeyValueStoreBackend
@@ -100,7 +101,7 @@ class Backend(KeyValueStoreBackend):
         if not key.startswith(self.chord_keyprefix):
             self.client.delete(key)
             return
-        parts = self._chord(key).close()
+        parts = self._chord(key).close(self.expires or CHORD_SECONDS)
         if self.expires:
             expire(self.client, [self.get_key_for_task(part) for part in parts], self.expires)
 
@@ -117,6 +118,7 @@ class Backend(KeyValueStoreBackend):
         """Note the parts of a chord before they are sent."""
         self.ensure_chords_allowed()
         header = self.app.GroupResult(*header_result_args)
+        self._chord(self.get_key_for_chord(header.id)).open()
         saved = ensure_bytes(self.encode({"result": header.as_tuple()}))
         self._put(self.get_key_for_group(header.id), saved, self._chord_seconds)
 
@@ -136,7 +138,8 @@ class Backend(KeyValueStoreBackend):
         found = values(self.client, [self.get_key_for_task(request.id)] if self.expires else [])
         if chord.count(request.id, *(Put(key, value, chord.seconds) for key, value in found.items())):
             request.chord["chord_size"] = 0
-            super().on_chord_part_return(request, state, result, **named)
+            send_body = partial(super().on_chord_part_return, request, state, result, **named)
+            chord.end_with(send_body, self._address.lease)
 
     def incr(self, key: str) -> int:  # noqa: ARG002
         """Return the counter. Celery asks for it only after the last part."""
