@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+import uuid
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any
 
@@ -11,6 +12,7 @@ from celery import Celery, chord
 from celery.app.task import Context
 from conftest import PATIENCE
 
+from taskstore import Put
 from taskstore.celery.chords import Chord
 
 if TYPE_CHECKING:
@@ -122,3 +124,29 @@ def test_a_part_that_ends_twice_at_the_same_time_sends_one_body(
     finish(app, part)
     other.join()
     assert bodies(app, store) == [[0]]
+
+
+def test_a_chord_may_have_more_parts_than_a_record_holds(app: Any, store: Store) -> None:
+    """All parts but the last one are finished by a few writes, because each of their own takes minutes."""
+    backend = app.backend
+    parts = [app.AsyncResult(str(uuid.uuid4())) for _ in range(10_000)]
+    body = app.signature("total")
+    backend.apply_chord(("large", parts), body)
+    results = [
+        Put(backend.get_key_for_task(part.id), {"task_id": part.id, "status": "SUCCESS", "result": number})
+        for number, part in enumerate(parts)
+    ]
+    for start in range(0, len(results), 1_000):
+        store.write(*results[start : start + 1_000])
+    backend.set_chord_size("large", 1)
+    backend.on_chord_part_return(Context(id=parts[-1].id, group="large", chord=body), "SUCCESS", None)
+    assert bodies(app, store) == [list(range(10_000))]
+    assert store.records(backend.group_keyprefix) == []
+
+
+@pytest.mark.parametrize("more", [-1, 0, 1])
+def test_a_saved_group_comes_back_whole(app: Any, more: int) -> None:
+    key = app.backend.get_key_for_group("group")
+    for size in (3 * (256 << 10), (256 << 10) + more):
+        app.backend.set(key, b"x" * size)
+        assert len(app.backend.get(key)) == size

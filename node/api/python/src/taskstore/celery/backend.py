@@ -17,7 +17,7 @@ from taskstore.records import Put, Unchanged
 
 from .address import SCHEME, Address
 from .chords import Chord
-from .clients import changed, expire, store, values
+from .clients import changed, expire, remove, store, values
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -28,6 +28,8 @@ WAIT_SECONDS = 1.0
 """How long one request waits for a change. In between, Celery looks whether an earlier task has failed."""
 CHORD_SECONDS = 30 * 86_400
 """How long a chord may take, unless `result_chord_expires` says so. Its records go when it ends."""
+PIECE_BYTES = 256 << 10
+"""What a record holds. A saved group takes several: each full one is followed by another."""
 
 
 class Backend(KeyValueStoreBackend):
@@ -54,8 +56,12 @@ class Backend(KeyValueStoreBackend):
 
     def get(self, key: str) -> bytes | None:
         """Return a value."""
-        record = self.client.record(key)
-        return record.value if record else None
+        pieces: list[bytes] = []
+        while record := self.client.record(_piece(key, len(pieces))):
+            pieces.append(record.value)
+            if len(record.value) < PIECE_BYTES or not key.startswith(self.group_keyprefix):
+                return b"".join(pieces)
+        return None
 
     def mget(self, keys: Sequence[str]) -> list[bytes | None]:
         """Return the value of each key."""
@@ -64,7 +70,15 @@ class Backend(KeyValueStoreBackend):
 
     def set(self, key: str, value: str | bytes) -> None:
         """Set a value, which ends after `result_expires`."""
-        self._put(key, ensure_bytes(value), self.expires)
+        self._set(key, ensure_bytes(value), self.expires)
+
+    def _set(self, key: str, value: bytes, seconds: float | None) -> None:
+        if not key.startswith(self.group_keyprefix):
+            self._put(key, value, seconds)
+            return
+        # Readers begin with the first piece, so it comes last.
+        for number in reversed(range(len(value) // PIECE_BYTES + 1)):
+            self._put(_piece(key, number), value[number * PIECE_BYTES : (number + 1) * PIECE_BYTES], seconds)
 
     def _set_with_state(self, key: str, value: str | bytes, state: str) -> None:
         """Set the state of a task, unless it has succeeded.
@@ -98,12 +112,14 @@ class Backend(KeyValueStoreBackend):
 
     def delete(self, key: str) -> None:
         """Forget a value. Celery ends a chord by that, and its results then stay as long as others."""
-        if not key.startswith(self.chord_keyprefix):
-            self.client.delete(key)
+        if key.startswith(self.chord_keyprefix):
+            parts = self._chord(key).close(self.expires or CHORD_SECONDS)
+            if self.expires:
+                expire(self.client, [self.get_key_for_task(part) for part in parts], self.expires)
             return
-        parts = self._chord(key).close(self.expires or CHORD_SECONDS)
-        if self.expires:
-            expire(self.client, [self.get_key_for_task(part) for part in parts], self.expires)
+        self.client.delete(key)
+        if key.startswith(self.group_keyprefix):
+            remove(self.client, f"{key}/")
 
     @property
     def _chord_seconds(self) -> float:
@@ -120,7 +136,7 @@ class Backend(KeyValueStoreBackend):
         header = self.app.GroupResult(*header_result_args)
         self._chord(self.get_key_for_chord(header.id)).open()
         saved = ensure_bytes(self.encode({"result": header.as_tuple()}))
-        self._put(self.get_key_for_group(header.id), saved, self._chord_seconds)
+        self._set(self.get_key_for_group(header.id), saved, self._chord_seconds)
 
     def set_chord_size(self, group_id: str, chord_size: int) -> None:
         """Note how many parts a chord has."""
@@ -168,3 +184,8 @@ class Backend(KeyValueStoreBackend):
                 message = "The operation timed out."
                 raise CeleryTimeoutError(message)
             after = changed(self.client, after, min(left, WAIT_SECONDS))
+
+
+def _piece(key: str, number: int) -> str:
+    """Return the key of a piece of a value."""
+    return f"{key}/{number}" if number else key
