@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+from contextlib import nullcontext
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, NamedTuple
 from weakref import WeakValueDictionary
@@ -11,11 +12,12 @@ from kombu.transport import virtual
 from kombu.transport.base import to_rabbitmq_queue_arguments
 
 from taskstore.names import store_queue
-from taskstore.task import NewTask
+from taskstore.task import Complete, NewTask
 from taskstore.wire import new_id
 
 from .bindings import Binding, bind, bindings, expiry
-from .inbox import Inbox, tag_of
+from .clients import if_allowed
+from .inbox import TASKS_MAX, Inbox, tag_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -82,7 +84,9 @@ class Channel(virtual.Channel):
     def _queue_bind(self, exchange: str, routing_key: str, _pattern: str | None, queue: str) -> None:
         seconds = self._expiries.get(queue)
         binding = Binding(exchange, routing_key or "", queue, expiry(seconds) if seconds else None)
-        bind(self._store, binding)
+        # Celery sends straight to a queue that it has made up from a name, so producers need no records.
+        with if_allowed() if exchange == routing_key == queue else nullcontext():
+            bind(self._store, binding)
         if seconds:
             self._transport.use(binding, seconds)
 
@@ -92,7 +96,7 @@ class Channel(virtual.Channel):
         for binding in bindings(self._store, exchange):
             if binding.is_over:
                 self._unbind(binding)
-                self._purge(binding.queue)
+                self._empty(binding.queue)
             else:
                 kind = self.typeof(exchange)
                 table.append(kind.prepare_bind(binding.queue, exchange, binding.routing_key, None))
@@ -109,14 +113,28 @@ class Channel(virtual.Channel):
 
     def queue_delete(self, queue: str, if_unused: bool = False, if_empty: bool = False, **_: object) -> None:  # noqa: ARG002, FBT001, FBT002
         """Delete the messages and bindings of a queue."""
-        if if_empty and self._size(queue):
+        if if_empty and self._waiting(queue):
             return
         for exchange, routing_key, _arguments in list(self.state.queue_bindings(queue)):
             self._unbind(Binding(exchange, routing_key or "", queue))
         self.state.queue_bindings_delete(queue)
-        self._purge(queue)
+        self._empty(queue)
+
+    def _empty(self, queue: str) -> None:
+        """Remove the messages of a queue that goes. Without the right to delete them, acknowledge them."""
+        with if_allowed():
+            self._purge(queue)
+            return
+        while tasks := self._store.claim(store_queue(queue), tasks_max=TASKS_MAX):
+            self._store.settle([(task, Complete()) for task in tasks])
 
     def _size(self, queue: str) -> int:
+        """Return 0 to those who may not count, because Kombu asks whenever a queue is declared."""
+        with if_allowed():
+            return self._waiting(queue)
+        return 0
+
+    def _waiting(self, queue: str) -> int:
         counts: dict[str, Any] = {**self._store.stats(store_queue(queue))}
         return sum(counts[state.lower()] for state in WAITING)
 

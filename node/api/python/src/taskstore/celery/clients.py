@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import os
 import threading
+from contextlib import contextmanager
 from functools import cache, lru_cache
 from typing import TYPE_CHECKING
 
@@ -17,7 +18,7 @@ from taskstore.records import Delete, Position, Put, Record
 from taskstore.store import AsyncStore, Store
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterator, Sequence
 
     from .address import Address
 
@@ -49,6 +50,16 @@ def _background(_process: int) -> asyncio.AbstractEventLoop:
 def background_store(address: Address) -> AsyncStore:
     """Return a client for the background."""
     return AsyncStore(**dict(address.store), deadline=address.deadline)
+
+
+@contextmanager
+def if_allowed() -> Iterator[None]:
+    """Leave out the rest of a block if the store knows the caller, and no rule gives it the right."""
+    try:
+        yield
+    except StoreError as error:
+        if error.reason != "NOT_ALLOWED":
+            raise
 
 
 def values(store: Store, keys: Sequence[str]) -> dict[str, bytes]:

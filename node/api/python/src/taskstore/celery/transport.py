@@ -20,7 +20,7 @@ from taskstore.wire import end_of
 from . import channel
 from .address import SCHEME, Address
 from .bindings import EXPIRY_SECONDS_MIN, Binding, bind, expiry
-from .clients import background, store
+from .clients import background, if_allowed, store
 
 if TYPE_CHECKING:
     from taskstore.task import Task
@@ -62,9 +62,12 @@ class Transport(virtual.Transport):
         return uri if uri.startswith(SCHEME) else f"{SCHEME}+{uri}"
 
     def establish_connection(self) -> Transport:
-        """Ask the store for something small, so that Celery learns at once if it cannot be reached."""
+        """Ask the store for something small, so that Celery learns at once if it cannot be reached.
+
+        That needs no right, because a refusal is an answer, too.
+        """
         seconds = self.client.connect_timeout or CHECK_SECONDS
-        with Store(**dict(self.address.store), deadline=seconds) as check:
+        with Store(**dict(self.address.store), deadline=seconds) as check, if_allowed():
             check.queues(limit=1)
         super().establish_connection()
         return self

@@ -1,0 +1,35 @@
+"""Stores with rules of who may do what. Each caller has a token, in a file of its name."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from textwrap import dedent
+
+from conftest import Member
+
+DOCS = Path(__file__).parents[4] / "docs"
+
+
+class Guarded(Member):
+    """`taskstore dev --access`, with rules in YAML or JSON. Tokens stand in for ServiceAccounts."""
+
+    def __init__(self, folder: Path, rules: str) -> None:
+        rules = rules.replace("serviceAccount", "token")
+        self._tokens = folder / "tokens"
+        self._tokens.mkdir()
+        for name in re.findall(r'token"?: "?([\w-]+)', rules):
+            self.token_file(name).write_text(name * 16)
+        file = folder / "access.yaml"
+        file.write_text(f"tokensSecretName: tokens\nrules:\n  {rules}")
+        super().__init__(folder / "member", "--access", str(file))
+
+    def token_file(self, name: str) -> Path:
+        return self._tokens / name
+
+
+def of_page(page: str, caller: str) -> str:
+    """Return the rules that a page of the manual shows for this caller and its kin."""
+    blocks = re.findall(r"^    rules:\n((?:      .*\n)+)", (DOCS / page).read_text(), re.MULTILINE)
+    (block,) = (block for block in blocks if f": {caller}}}" in block)
+    return dedent(block).replace("\n", "\n  ")
