@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import subprocess
 import sys
@@ -10,6 +11,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 from conftest import PATIENCE, until
+from rules import Guarded, of_page
+
+from taskstore import Store
 
 pytest.importorskip("django.tasks", reason="this Python has no Django 6")
 
@@ -25,7 +29,7 @@ if TYPE_CHECKING:
     from conftest import Member
 
 SETTINGS = """
-import os
+import json, os
 
 INSTALLED_APPS = ["taskstore.django"]
 DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}}
@@ -41,6 +45,7 @@ TASKS = {
         "BACKEND": "taskstore.django.Backend",
         "OPTIONS": {"endpoints": os.environ["ENDPOINT"], "namespace": "django", "attempts_max": 3},
     },
+    "guarded": {"BACKEND": "taskstore.django.Backend", "OPTIONS": json.loads(os.environ["GUARDED"])},
 }
 """
 TASKS = """
@@ -61,13 +66,27 @@ async def coroutine():
 
 
 @pytest.fixture(scope="module")
-def shop(tmp_path_factory: pytest.TempPathFactory, member: Member) -> Iterator[Path]:
+def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Guarded]:
+    """A store with the rules of the manual, and one for the test to look at it."""
+    rules = of_page("celery.md", "django-worker") + "- {to: [{token: test}], may: [Read]}"
+    member = Guarded(tmp_path_factory.mktemp("rules"), rules)
+    yield member
+    member.kill()
+
+
+def options(guarded: Guarded, name: str) -> str:
+    return json.dumps({"endpoints": guarded.endpoint, "token_file": str(guarded.token_file(name))})
+
+
+@pytest.fixture(scope="module")
+def shop(tmp_path_factory: pytest.TempPathFactory, member: Member, guarded: Guarded) -> Iterator[Path]:
     """A project, which this process uses as a web server does."""
     folder = tmp_path_factory.mktemp("site")
     (folder / "shop_settings.py").write_text(SETTINGS)
     (folder / "shop_tasks.py").write_text(TASKS)
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("ENDPOINT", member.endpoint)
+        patch.setenv("GUARDED", options(guarded, "web"))
         patch.setenv("DJANGO_SETTINGS_MODULE", "shop_settings")
         patch.syspath_prepend(folder)
         import django  # noqa: PLC0415
@@ -79,11 +98,14 @@ def shop(tmp_path_factory: pytest.TempPathFactory, member: Member) -> Iterator[P
 
 
 @pytest.fixture
-def worker(shop: Path) -> Iterator[subprocess.Popen[bytes]]:
+def worker(shop: Path, guarded: Guarded, request: pytest.FixtureRequest) -> Iterator[subprocess.Popen[bytes]]:
     """The worker, as `manage.py` starts it."""
-    variables = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}
+    variables = os.environ | {
+        "PYTHONPATH": os.pathsep.join(sys.path),
+        "GUARDED": options(guarded, "django-worker"),
+    }
     with (shop / "worker.log").open("wb") as log:
-        command = [sys.executable, "-m", "django", "taskstore_worker"]
+        command = [sys.executable, "-m", "django", "taskstore_worker", *getattr(request, "param", ())]
         worker = subprocess.Popen(command, env=variables, cwd=shop, stdout=log, stderr=log)
     yield worker
     worker.kill()
@@ -126,6 +148,17 @@ def test_tasks_give_results_and_errors(worker: subprocess.Popen[bytes]) -> None:
 
     worker.terminate()
     assert worker.wait(PATIENCE) == 0
+
+
+@pytest.mark.parametrize("worker", [["--backend=guarded"]], indirect=True)
+@pytest.mark.usefixtures("worker")
+def test_a_project_needs_only_the_rights_of_the_page(guarded: Guarded) -> None:
+    import shop_tasks  # noqa: PLC0415
+
+    sent = shop_tasks.add.using(backend="guarded").enqueue(1, b=2)
+    assert (sent.status, sent.args, sent.kwargs, sent.backend) == ("READY", [1], {"b": 2}, "guarded")
+    with Store(guarded.endpoint, token_file=guarded.token_file("test")) as store:
+        assert store.result(sent.id, PATIENCE)["value"] == 3
 
 
 def test_the_highest_priority_comes_first(shop: Path) -> None:  # noqa: ARG001

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import datetime, timezone
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
@@ -61,7 +61,7 @@ class Backend(BaseTaskBackend):
         return Store(**{name: value for name, value in self.options.items() if name in STORE_OPTIONS})
 
     def enqueue(self, task: Any, args: Any, kwargs: Any) -> Any:
-        """Create a task in the store."""
+        """Create a task in the store. It is not read back, so that the right to create is enough."""
         self.validate_task(task)
         payload = {"task": task.module_path, "args": normalize_json(args), "kwargs": normalize_json(kwargs)}
         options = {
@@ -70,10 +70,24 @@ class Backend(BaseTaskBackend):
         }
         if task.run_after is not None:
             options["start"] = task.run_after
+        enqueued = datetime.now(timezone.utc)
         created = self.store.create(
             store_queue(task.queue_name), payload, priority=_priority(task.priority), **options
         )
-        result = self.get_result(created.id)
+        result = TaskResult(
+            task=task,
+            id=created.id,
+            status=TaskResultStatus.READY,
+            enqueued_at=enqueued,
+            started_at=None,
+            finished_at=None,
+            last_attempted_at=None,
+            args=args,
+            kwargs=kwargs,
+            backend=self.alias,
+            errors=[],
+            worker_ids=[],
+        )
         task_enqueued.send(type(self), task_result=result)
         return result
 
