@@ -4,9 +4,13 @@ from __future__ import annotations
 
 import json
 import re
+import urllib.error
 import urllib.request
 from pathlib import Path
 from typing import TYPE_CHECKING
+
+import pytest
+from rules import Guarded, of_page
 
 if TYPE_CHECKING:
     from conftest import Member
@@ -37,3 +41,18 @@ def test_keda_reads_how_much_work_there_is(member: Member, store: Store, namespa
     store.create_many("mail", range(5))
     store.claim("mail", tasks_max=2)
     assert asked() == [3, 2]
+
+
+def test_keda_shows_its_token_to_a_store_with_rules(tmp_path: Path) -> None:
+    guarded = Guarded(tmp_path, of_page("queues.md", "keda"))
+    try:
+        for path, place in TRIGGER.findall(PAGE.read_text()):
+            request = urllib.request.Request(f"http://{guarded.endpoint}{path}")
+            with pytest.raises(urllib.error.HTTPError, match="401") as refused:
+                urllib.request.urlopen(request)  # noqa: S310
+            refused.value.close()
+            request.add_header("Authorization", f"Bearer {guarded.token_file('keda').read_text()}")
+            with urllib.request.urlopen(request) as answer:  # noqa: S310
+                assert json.load(answer)[place] == 0
+    finally:
+        guarded.kill()
