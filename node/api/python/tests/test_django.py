@@ -150,6 +150,20 @@ def test_tasks_give_results_and_errors(worker: subprocess.Popen[bytes]) -> None:
     assert worker.wait(PATIENCE) == 0
 
 
+@pytest.mark.usefixtures("worker")
+def test_a_result_has_its_task_as_it_was_enqueued() -> None:
+    import shop_tasks  # noqa: PLC0415
+
+    for changed in (
+        shop_tasks.add.using(queue_name="bills and mails", priority=7, run_after=timezone.now()),
+        shop_tasks.coroutine.using(backend="default"),
+    ):
+        sent = changed.enqueue(*([1, 2] if changed.name == "add" else []))
+        assert sent.task == changed.get_result(sent.id).task == changed
+        assert ended(sent).status == "SUCCESSFUL"
+        assert changed.get_result(sent.id).task == changed
+
+
 @pytest.mark.parametrize("worker", [["--backend=guarded"]], indirect=True)
 @pytest.mark.usefixtures("worker")
 def test_a_project_needs_only_the_rights_of_the_page(guarded: Guarded) -> None:

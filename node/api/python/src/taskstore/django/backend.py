@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from datetime import datetime, timezone
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
@@ -9,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from django.core.exceptions import ImproperlyConfigured
 from django.tasks.backends.base import BaseTaskBackend
 from django.tasks.base import TASK_MAX_PRIORITY, TASK_MIN_PRIORITY, TaskError, TaskResult, TaskResultStatus
-from django.tasks.exceptions import TaskResultDoesNotExist
+from django.tasks.exceptions import InvalidTask, TaskResultDoesNotExist
 from django.tasks.signals import task_enqueued
 from django.utils.json import normalize_json
 from django.utils.module_loading import import_string
@@ -63,7 +64,7 @@ class Backend(BaseTaskBackend):
     def enqueue(self, task: Any, args: Any, kwargs: Any) -> Any:
         """Create a task in the store. It is not read back, so that the right to create is enough."""
         self.validate_task(task)
-        payload = {"task": task.module_path, "args": normalize_json(args), "kwargs": normalize_json(kwargs)}
+        payload = {**described(task), "args": normalize_json(args), "kwargs": normalize_json(kwargs)}
         options = {
             "attempts_max": 1,
             **{name: self.options[name] for name in TASK_OPTIONS & self.options.keys()},
@@ -107,7 +108,7 @@ class Backend(BaseTaskBackend):
             raise TaskResultDoesNotExist(stored.id)
         started = datetime.fromisoformat(done["started"]) if done else None
         result = TaskResult(
-            task=import_string(about["task"]),
+            task=self._task(about),
             id=stored.id,
             status=STATUSES.get(stored.state, TaskResultStatus.READY),
             enqueued_at=stored.created,
@@ -123,6 +124,23 @@ class Backend(BaseTaskBackend):
         if done:
             object.__setattr__(result, "_return_value", done["value"])
         return result
+
+    def _task(self, about: dict[str, Any]) -> Any:
+        """Return a task as it was enqueued, or as it is declared if the settings no longer allow that."""
+        task = import_string(about["task"])
+        using = {**about.get("using", {}), "backend": self.alias}
+        if using.get("run_after"):
+            using["run_after"] = datetime.fromisoformat(using["run_after"])
+        with suppress(InvalidTask):
+            return task.using(**using)
+        return task
+
+
+def described(task: Any) -> dict[str, Any]:
+    """Return the name of a task, and what `using` may have changed. The store has that only roughly."""
+    run_after = task.run_after and task.run_after.isoformat()
+    using = {"queue_name": task.queue_name, "priority": task.priority, "run_after": run_after}
+    return {"task": task.module_path, "using": using}
 
 
 def _priority(priority: int) -> int:

@@ -15,6 +15,8 @@ from django.utils.json import normalize_json
 
 from taskstore.task import Failure, Release
 
+from .backend import described
+
 if TYPE_CHECKING:
     from taskstore.task import Task
 
@@ -60,7 +62,7 @@ def run(backend: Backend, worker: str, stored: Task) -> dict[str, Any]:
         close_old_connections()
     object.__setattr__(result, "_return_value", value)
     _finish(backend, result, TaskResultStatus.SUCCESSFUL)
-    kept = {"task": result.task.module_path, "value": value, "started": started.isoformat(), "worker": worker}
+    kept = {**described(result.task), "value": value, "started": started.isoformat(), "worker": worker}
     arguments = {"args": result.args, "kwargs": result.kwargs}
     # The value is worth more than the arguments if there is no room for both.
     fits = len(json.dumps({**kept, **arguments}).encode()) < RESULT_BYTES_MAX
