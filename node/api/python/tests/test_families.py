@@ -5,11 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+from rules import Guarded
 
-from taskstore import Complete, NewTask, Store
+from taskstore import BatchError, Complete, NewTask, NotAllowedError, Store
 from taskstore.batches import Creates
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from conftest import Member
 
     from taskstore.attempts import Answer, NoAnswer, Send
@@ -68,6 +71,40 @@ def test_a_producer_that_died_can_create_the_same_family_again(member: Member, n
         assert [one.existed for one in again] == [True] * 2_000 + [False] * 501
         assert finish(store)[-1] == "report"
         assert all(one.existed for one in store.create_many("parts", family("report", 2_500)))
+
+
+def test_a_family_is_not_begun_without_the_right_to_finish_it(tmp_path: Path) -> None:
+    rules = """[
+      {to: [{token: web}], may: [Create, Read], queues: [parts]},
+      {to: [{token: web}], may: [Manage], queues: [others]},
+      {to: [{token: planner}], may: [Create, Manage], queues: [parts]}]"""
+    guarded = Guarded(tmp_path, rules)
+    try:
+        with Store(guarded.endpoint, token_file=guarded.token_file("web")) as store:
+            with pytest.raises(
+                NotAllowedError, match=r"Manage on queue parts.*children take several requests"
+            ):
+                store.create_many("parts", family("large", 1_000))
+            assert store.stats("parts")["created_total"] == 0
+            store.create_many("parts", family("small", 999))
+            with Store(guarded.endpoint, token_file=guarded.token_file("planner")) as planner:
+                planner.create_many("parts", family("large", 1_000))
+            assert store.stats("parts")["available"] == 1_999
+    finally:
+        guarded.kill()
+
+
+def test_a_child_that_cannot_be_freed_is_named(member: Member, namespace: str) -> None:
+    class Disturbed(Store):
+        def _send(self, send: Send) -> Answer | NoAnswer:
+            if b'"ids"' in (send.content or b""):
+                self.delete_task("report-0")
+            return super()._send(send)
+
+    with Disturbed(member.endpoint, namespace=namespace) as store, pytest.raises(BatchError) as refused:
+        store.create_many("parts", family("report", 1_000))
+    assert refused.value.errors == [refused.value.results[1]]
+    assert refused.value.errors[0].reason == "TASK_NOT_FOUND"
 
 
 def test_the_last_of_a_line_of_first_children_is_held() -> None:

@@ -43,6 +43,8 @@ class TaskCalls(Requests):
 
         A parent waits for all of its children, however many requests they take. If another error ends this,
         call it again with the same ids within a day. After that the parent waits only for those that exist.
+
+        Children in several requests need the right `Manage`. Without it, nothing is created.
         """
         new = [task if isinstance(task, NewTask) else NewTask(task) for task in tasks]
         requests, held = Creates.plan(new)
@@ -58,6 +60,8 @@ class TaskCalls(Requests):
                 is_created = "created" in result
                 results[item] = Created.read(result["created"]) if is_created else _refused(result)
 
+        if held:
+            yield from self._check_may_free(queue)
         for items in requests:
             yield from send(items)
         for item in held:
@@ -66,10 +70,29 @@ class TaskCalls(Requests):
                 found = yield from self._get(f"/tasks/{quote(new[item].id, safe='')}")
                 bodies[item] = {**bodies[item], "not_before_ms": found["not_before_ms"]}
                 yield from send([item])
-        ids = [new[item].id for item in held if isinstance(results[item], Created)]
-        for start in range(0, len(ids), ITEMS_MAX):
-            yield from self._post("/tasks:act", {"action": "RUN", "ids": ids[start : start + ITEMS_MAX]})
+        # Another id in the answer is that of a task with the same unique key, which was never held.
+        held = [item for item in held if isinstance(one := results[item], Created) and one.id == new[item].id]
+        for start in range(0, len(held), ITEMS_MAX):
+            items = held[start : start + ITEMS_MAX]
+            answer = yield from self._post(
+                "/tasks:act", {"action": "RUN", "ids": [new[item].id for item in items]}
+            )
+            for item, result in zip(items, answer["results"], strict=True):
+                # A task in the wrong state is completed, because an earlier call has freed it.
+                if "error" in result and result["error"]["reason"] != "WRONG_STATE":
+                    results[item] = _refused(result)
         return _all_done([results[item] for item in range(len(new))])
+
+    def _check_may_free(self, queue: str) -> Flow[None]:
+        """Raise the error with which the store would refuse to free a held task. No task has this kind."""
+        nothing = {"queue": queue, "states": ["RUNNING"], "kind": new_id()}
+        try:
+            yield from self._post("/tasks:act", {"action": "RUN", "filter": nothing})
+        except StoreError as error:
+            if error.reason != "NOT_ALLOWED":
+                raise
+            detail = f"{error.detail}, which a parent needs whose children take several requests"
+            raise error_of(error.reason, detail, error.facts) from None
 
     @Call
     def claim(
