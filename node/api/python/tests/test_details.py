@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import time
+from typing import TYPE_CHECKING
 
 import pytest
 from conftest import until
@@ -11,7 +13,13 @@ from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 
-from taskstore import Store, Task, Worker
+from taskstore import Create, NewTask, Store, StoreError, Task, Worker
+from taskstore.attempts import Answer
+
+if TYPE_CHECKING:
+    from conftest import Member
+
+    from taskstore.attempts import NoAnswer, Send
 
 
 def test_tasks_are_found_and_cancelled_by_their_labels(store: Store) -> None:
@@ -89,3 +97,31 @@ def test_a_trace_goes_on_in_the_worker(store: Store, spans: InMemorySpanExporter
     assert process.context.trace_id == order.get_span_context().trace_id
     assert process.parent is not None
     assert process.parent.span_id == order.get_span_context().span_id
+
+
+@pytest.mark.usefixtures("spans")
+@pytest.mark.parametrize(
+    ("status", "reason", "detail"),
+    [(501, "FEATURE_NOT_ACTIVE", "needs feature level 5"), (400, "INVALID_FIELD", "traceparent unknown")],
+)
+def test_a_store_without_traces_gets_the_tasks_all_the_same(
+    member: Member, namespace: str, status: int, reason: str, detail: str
+) -> None:
+    class Earlier(Store):
+        """`taskstore dev` begins at the highest level, so this refuses in place of an earlier store."""
+
+        def _send(self, send: Send) -> Answer | NoAnswer:
+            if any(name in (send.content or b"") for name in (b'"traceparent"', b'"labels"')):
+                return Answer(status, {}, json.dumps({"reason": reason, "detail": detail}).encode())
+            return super()._send(send)
+
+    with Earlier(member.endpoint, namespace=namespace) as store:
+        with trace.get_tracer("shop").start_as_current_span("order"):
+            store.create(reason, {"traceparent": "of the payload"})
+            store.create_many(reason, [2, 3])
+            store.write(Create(reason, NewTask(4)))
+            store.set_schedule("yearly", "reports", cron="0 0 1 1 *")
+            with pytest.raises(StoreError, match=reason):
+                store.create(reason, labels=["asked for"])
+        payloads = [task.payload for task in store.tasks(reason, full=True)]
+    assert payloads == [{"traceparent": "of the payload"}, 2, 3, 4]

@@ -34,7 +34,7 @@ class TaskCalls(Requests):
     def create(self, queue: str, payload: object = None, **options: Unpack[TaskOptions]) -> Flow[Created]:
         """Create a task. The payload is a JSON value or bytes, 1 MiB at most."""
         task = NewTask(payload, **options)
-        answer = yield from self._post(f"/queues/{quote(queue, safe='')}/tasks", task.body)
+        answer = yield from self._post_tasks(f"/queues/{quote(queue, safe='')}/tasks", task.body)
         return Created.read(answer)
 
     @Call
@@ -55,7 +55,7 @@ class TaskCalls(Requests):
         results: dict[int, Created | StoreError] = {}
 
         def send(items: list[int]) -> Flow[None]:
-            answer = yield from self._post(path, {"tasks": [bodies[item] for item in items]})
+            answer = yield from self._post_tasks(path, {"tasks": [bodies[item] for item in items]})
             for item, result in zip(items, answer["results"], strict=True):
                 is_created = "created" in result
                 results[item] = Created.read(result["created"]) if is_created else _refused(result)

@@ -208,7 +208,7 @@ class RecordCalls(Requests):
             "conditions": [_condition(condition) for condition in when],
             "effects": [_effect(effect) for effect in effects],
         }
-        answer = yield from self._post("/records:write", body, wait=wait)
+        answer = yield from self._post_tasks("/records:write", body, wait=wait)
         found = [Record.read(record) for record in answer["found"]]
         return Written(
             answer["done"], int(answer["revision"]), [int(total) for total in answer["added"]], found

@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar,
 from urllib.parse import quote
 
 from .attempts import Flow, Members, Request
+from .errors import StoreError
+from .tracing import may_refuse_trace, untraced
 from .wire import Seconds, milliseconds
 
 if TYPE_CHECKING:
@@ -64,6 +66,15 @@ class Requests:
         seconds = float("inf") if deadline is None else milliseconds(deadline) / 1_000
         request = Request("POST", self._base + path, body, wait=milliseconds(wait) / 1_000, seconds=seconds)
         return self._members.send(request)
+
+    def _post_tasks(self, path: str, body: Mapping[str, object], *, wait: Seconds = 0) -> Flow[Any]:
+        """Send new tasks. Nobody has asked for their trace, so it must not get them refused."""
+        try:
+            return (yield from self._post(path, body, wait=wait))
+        except StoreError as error:
+            if not may_refuse_trace(error) or (plain := untraced(body)) == body:
+                raise
+        return (yield from self._post(path, plain, wait=wait))
 
     def _put(self, path: str, body: Mapping[str, object]) -> Flow[Any]:
         return self._members.send(Request("PUT", self._base + path, body))

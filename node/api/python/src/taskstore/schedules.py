@@ -10,6 +10,7 @@ from urllib.parse import quote
 from .errors import ScheduleNotFoundError
 from .requests import Call, Requests
 from .task import Created, NewTask, ScheduleOptions
+from .tracing import untraced
 from .wire import Seconds, decode, milliseconds, moment, new_id, to_options
 
 if TYPE_CHECKING:
@@ -106,7 +107,8 @@ class ScheduleCalls(Requests):
             "cron": cron,
             "time_zone": time_zone,
             "every_ms": milliseconds(every),
-            "task": {**NewTask(payload, **options).body, "id": given.get("id", "")},
+            # Ticks do not belong to the trace of the program that sets the schedule.
+            "task": {**untraced(NewTask(payload, **options).body), "id": given.get("id", "")},
             "paused": paused,
         }
         return Schedule.read((yield from self._put(_path(name), body)))

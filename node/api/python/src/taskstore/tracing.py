@@ -6,7 +6,7 @@ A create carries the trace of the program, and each attempt is a span of it.
 from __future__ import annotations
 
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 try:
     from opentelemetry import trace
@@ -21,7 +21,10 @@ else:
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from .errors import StoreError
     from .task import Task
+
+NAMES = ("traceparent", "tracestate")
 
 
 def carried() -> dict[str, str]:
@@ -30,6 +33,19 @@ def carried() -> dict[str, str]:
     if HAS_TRACES:
         FIELDS.inject(fields)
     return fields
+
+
+def may_refuse_trace(error: StoreError) -> bool:
+    """Tell whether the store may be below feature level 5, or of a version that does not know the fields."""
+    is_unknown = error.reason == "INVALID_FIELD" and any(name in error.detail for name in NAMES)
+    return is_unknown or error.reason == "FEATURE_NOT_ACTIVE"
+
+
+def untraced(body: Any) -> Any:
+    """Return the body of a request without traces. Payloads are Base64 in it, so they stay as they are."""
+    if isinstance(body, dict):
+        return {name: untraced(value) for name, value in body.items() if name not in NAMES}
+    return [untraced(item) for item in body] if isinstance(body, list) else body
 
 
 @contextmanager
