@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import json
+import threading
 import time
+from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING
 
 import pytest
-from conftest import until
+from conftest import PATIENCE, until
 from opentelemetry import trace
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
+from test_worker import at_work
 
-from taskstore import Create, NewTask, Store, StoreError, Task, Worker
+from taskstore import Create, NewTask, Store, StoreError, Task, Worker, runners
 from taskstore.attempts import Answer
 
 if TYPE_CHECKING:
@@ -46,6 +49,58 @@ def test_an_attempt_that_takes_too_long_is_cancelled_and_has_failed(store: Store
     until(lambda: store.get(created.id).state == "RETRYABLE")
     failed = store.get(created.id)
     assert (failed.attempts, failed.error) == (1, "the attempt took too long")
+
+
+def test_a_thread_that_hangs_loses_its_place_after_the_longest_run(store: Store) -> None:
+    worker = Worker(store, concurrency=1, grace=0)
+    hangs, is_over = threading.Event(), threading.Event()
+
+    @worker.handler("slow")
+    def work(task: Task) -> str:
+        if task.payload == "hang":
+            hangs.set()
+            is_over.wait()
+        return "done"
+
+    store.set_queue("slow", retry_first=0.01, retry_max=0.01)
+    with at_work(worker):
+        try:
+            hanging = store.create("slow", "hang", run_max=1)
+            assert hangs.wait(PATIENCE)
+            store.cancel(hanging.id)
+            assert store.result(store.create("slow").id, PATIENCE) == "done"
+        finally:
+            is_over.set()
+
+
+def test_only_so_many_threads_are_abandoned(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(runners, "ABANDONED_MAX", 1)
+    pool = runners.Threads(1)
+    threads: list[threading.Thread] = []
+    gates = [threading.Event(), threading.Event()]
+
+    def hang(task: Task) -> None:
+        threads.append(threading.current_thread())
+        gates[task.payload].wait()
+
+    first, second = (pool.run(hang, Task(id="a", queue="slow", payload=number)) for number in range(2))
+    until(lambda: threads)
+    assert first.abandon()
+    until(lambda: len(threads) == 2)
+    assert not second.abandon()
+    gates[0].set()
+    until(lambda: not threads[0].is_alive(), "the end of the abandoned thread")
+    assert second.abandon()
+    gates[1].set()
+    pool.close()
+
+
+def test_a_task_shows_its_limits_of_time(store: Store) -> None:
+    tomorrow = datetime.now(timezone.utc).replace(microsecond=0) + timedelta(days=1)
+    task = store.get(store.create("codes", run_max=1.5, start_by=tomorrow).id)
+    assert (task.run_max, task.start_by) == (1.5, tomorrow)
+    task = store.get(store.create("codes").id)
+    assert (task.run_max, task.start_by) == (0, None)
 
 
 def test_a_task_that_nobody_starts_in_time_is_discarded(store: Store) -> None:

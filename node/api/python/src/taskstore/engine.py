@@ -276,8 +276,7 @@ class Engine:
                 run.cancel()
                 if lost.done():
                     log.warning("task %s: the lease is lost, so its handler is cancelled", task.id)
-                    # The place stays taken for as long as the handler goes on.
-                    await _first(ended, self._time_is_up)
+                    await self._keep_place(work, ended)
                     return
                 await asyncio.wait({ended}, timeout=CLEANUP_SECONDS)
         finally:
@@ -292,6 +291,17 @@ class Engine:
                 await self._extends.add(task)
         await self._settles.settle(task, outcome)
 
+    async def _keep_place(self, work: Work, ended: asyncio.Future[Outcome]) -> None:
+        """Wait for as long as a cancelled handler goes on. One that outlasts its longest run hangs."""
+        task = work.task
+        left = max(work.begun + task.run_max - time.monotonic(), 0) + CLEANUP_SECONDS
+        if await _first(ended, self._time_is_up, seconds=left if task.run_max else None):
+            return
+        log.error("task %s: its handler hangs, and goes on after its longest run", task.id)
+        while not work.run.abandon():
+            if await _first(ended, self._time_is_up, seconds=LOOK_SECONDS):
+                return
+
     def _give_up_late(self, run: Run) -> None:
         if run.leave():
             self._reserve.slow_down()
@@ -304,7 +314,7 @@ class Engine:
         end = begun + task.lease
         while True:
             # Leases of one length are due at the same moments, so that one request extends them all.
-            moments = task.lease / 12
+            moments = max(task.lease / 12, 0.001)  # Nothing may be left at the end of the longest run.
             due = (sent + task.lease / 3) // moments * moments
             await asyncio.sleep(due - time.monotonic())
             asked = time.monotonic()
@@ -325,6 +335,7 @@ class Engine:
         return await self._store.extend_many(tasks, self._options.lease)
 
 
-async def _first(*ends: asyncio.Future[Any]) -> None:
-    """Wait until one of these is done."""
-    await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
+async def _first(*ends: asyncio.Future[Any], seconds: float | None = None) -> bool:
+    """Wait until one of these is done, or for so long. Return whether one is."""
+    done, _ = await asyncio.wait(ends, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
+    return bool(done)

@@ -1,12 +1,13 @@
 """Where handlers run: in threads or on the event loop of the program. `processes` has the third way.
 
 Each way returns a `Run`. Its `ended` holds how the handler ended, once it really has: until then its place is
-taken.
+taken, unless it is abandoned.
 """
 
 from __future__ import annotations
 
 import asyncio
+import itertools
 import logging
 import threading
 import traceback
@@ -27,6 +28,9 @@ log = logging.getLogger("taskstore")
 
 Handler: TypeAlias = "Callable[[Task], object]"
 
+ABANDONED_MAX = 100
+"""Threads whose handlers hang, and that others have replaced. Each keeps its memory and connections."""
+
 
 class Cancelled(SystemExit):
     """Ends the process of a handler whose work is in vain."""
@@ -41,6 +45,8 @@ class Run:
     """Gives the task up if its handler has not begun. Tells whether that is so."""
     cancel: Callable[[], object]
     """Stops the handler if that is possible. A thread can only look at `task.cancelled`."""
+    abandon: Callable[[], bool] = lambda: False
+    """Leaves a handler that nothing stops to itself. Tells whether another one can have its place."""
 
 
 def begun() -> Future[T]:
@@ -98,8 +104,14 @@ class Threads:
         self.queued = count
         self._jobs: SimpleQueue[tuple[Future[Outcome], Callable[[], Outcome]] | None] = SimpleQueue()
         self._count = count
-        for number in range(count):
-            threading.Thread(target=self._work, name=f"handler-{number}", daemon=True).start()
+        self._numbers = itertools.count()
+        self._abandoned: set[Future[Outcome]] = set()
+        self._lock = threading.Lock()
+        for _ in range(count):
+            self._add_thread()
+
+    def _add_thread(self) -> None:
+        threading.Thread(target=self._work, name=f"handler-{next(self._numbers)}", daemon=True).start()
 
     def _work(self) -> None:
         while job := self._jobs.get():
@@ -110,6 +122,19 @@ class Threads:
                 ended.set_result(work())
             except BaseException as error:  # The worker ends with it.
                 ended.set_exception(error)
+            with self._lock:
+                if ended in self._abandoned:
+                    self._abandoned.remove(ended)
+                    return
+
+    def _abandon(self, ended: Future[Outcome]) -> bool:
+        """Start a thread in place of the one that does this work, which ends with it."""
+        with self._lock:
+            if ended.done() or len(self._abandoned) >= ABANDONED_MAX:
+                return False
+            self._abandoned.add(ended)
+        self._add_thread()
+        return True
 
     def start(self, work: Callable[[], Outcome]) -> Future[Outcome]:
         """Do this in the next free thread."""
@@ -120,7 +145,7 @@ class Threads:
     def run(self, handler: Handler, task: Task) -> Run:
         """Run a handler in a thread."""
         ended = self.start(lambda: finish(handler, task))
-        return Run(ended, leave=ended.cancel, cancel=ended.cancel)
+        return Run(ended, leave=ended.cancel, cancel=ended.cancel, abandon=lambda: self._abandon(ended))
 
     def close(self) -> None:
         """End the threads that are idle, and the others after their handler."""

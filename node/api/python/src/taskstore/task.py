@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from typing_extensions import Unpack
 
 ERROR_BYTES_MAX = 4_096
-MOMENTS = ("created", "not_before", "finished", "waits_until")
+MOMENTS = ("created", "not_before", "finished", "waits_until", "start_by")
 CONTENT = ("payload", "result")
 FINISHED = frozenset({"COMPLETED", "DISCARDED", "CANCELLED"})
 
@@ -133,6 +133,9 @@ class Task:
     children_failed: int = 0
     """How many tasks that name this one as their parent were discarded, cancelled or deleted."""
     labels: list[str] = field(default_factory=list)
+    run_max: float = 0.0
+    """How many seconds an attempt may take. 0: there is no limit."""
+    start_by: datetime | None = None
     progress: str = ""
     """How far the work is, 4 KiB at most. What a handler sets here, the next attempt finds here."""
     traceparent: str = ""
@@ -161,7 +164,7 @@ class Task:
             for error in body.get("errors", [])
             if (time := moment(error["failed_ms"]))
         ]
-        return cls(**fields, lease=body["lease_ms"] / 1_000)
+        return cls(**fields, lease=body["lease_ms"] / 1_000, run_max=int(body.get("run_ms_max", 0)) / 1_000)
 
     @property
     def lease_body(self) -> dict[str, object]:
