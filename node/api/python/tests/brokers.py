@@ -192,7 +192,7 @@ class OneRedis:
 
 
 class ThreeRedis:
-    """Redis with two replicas, and three sentinels that choose another primary after a second."""
+    """Redis with two replicas, and three sentinels that choose another primary when the test says so."""
 
     def __init__(self, folder: Path, lease: float) -> None:
         self._primary = RedisServer(folder / "0")
@@ -204,7 +204,7 @@ class ThreeRedis:
             file = folder / f"sentinel{number}.conf"
             file.write_text(f"""
                 sentinel monitor shop 127.0.0.1 {port} 2
-                sentinel down-after-milliseconds shop 1000
+                sentinel down-after-milliseconds shop 600000
                 sentinel failover-timeout shop 5000
             """)
             sentinel = RedisServer(folder / f"sentinel{number}", "--sentinel", file=file)
@@ -236,6 +236,11 @@ class ThreeRedis:
 
     def kill_leader(self) -> None:
         self._primary.process.kill()
+
+    def miss_the_primary(self) -> None:
+        """Let the sentinels choose another primary if this one is silent for a second."""
+        for sentinel in self._servers[3:]:
+            sentinel.client.execute_command("SENTINEL", "SET", "shop", "down-after-milliseconds", 1_000)
 
     def close(self) -> None:
         for server in self._servers:

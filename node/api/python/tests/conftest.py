@@ -25,7 +25,10 @@ from taskstore import Store
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-PATIENCE = 30.0
+PATIENCE = 120.0
+"""How long a test waits for what has to come."""
+LEASE = 6.0
+"""The shortest lease that a test may count on: the machine can stand still for two thirds of it."""
 PACKAGE = Path(__file__).parents[1]
 PROCESS = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
 PORTS = itertools.cycle(range(10_000 + 1_000 * PROCESS, 11_000 + 1_000 * PROCESS))

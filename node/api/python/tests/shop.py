@@ -29,7 +29,7 @@ app.conf.update(json.loads(os.environ["SETTINGS"]))
 app.conf.broker_connection_retry_on_startup = True
 app.conf.worker_cancel_long_running_tasks_on_connection_loss = False
 app.conf.beat_schedule = {"tick": {"task": "shop.run", "schedule": 0.3, "args": ("tick", 0)}}
-store = Store(os.environ["COUNTERS"], namespace="counters")
+store = Store(os.environ["COUNTERS"], namespace="counters", deadline=120)
 
 @app.task
 def add(a, b):
@@ -40,9 +40,11 @@ def total(numbers):
     return sum(numbers)
 
 @app.task(acks_late=True)
-def run(name, seconds):
+def run(name, seconds, gate=None):
     started = store.add(name)
     time.sleep(seconds)
+    while gate and not store.record(gate):
+        time.sleep(0.1)
     store.add(name + "-ended")
     return started
 
@@ -101,6 +103,10 @@ class Shop:
     def do(self, task: str, *args: object, **options: object) -> Any:
         """Return a step of a workflow."""
         return self.app.signature(f"shop.{task}", args=args, **options)
+
+    def open(self, gate: str) -> None:
+        """Let the tasks end that wait at this gate."""
+        self.counters.put(gate, "open")
 
     def count(self, name: str) -> int:
         """Return how often a task has begun, or with `-ended` how often it came to its end."""

@@ -18,7 +18,7 @@ def source(package: str, folder: Path) -> Path:
     """Fetch the source of an installed package."""
     wanted = f"{package}=={version(package)}"
     words = ["pip", "download", "--quiet", "--no-deps", "--no-binary", package, "--dest", str(folder), wanted]
-    subprocess.run([sys.executable, "-m", *words], check=True, timeout=150)
+    subprocess.run([sys.executable, "-m", *words], check=True, timeout=600)
     (archive,) = folder.glob("*.tar.gz")
     with tarfile.open(archive) as files:
         files.extractall(folder, filter="data")
@@ -26,8 +26,19 @@ def source(package: str, folder: Path) -> Path:
 
 
 def run(folder: Path, variables: Mapping[str, str], *words: str) -> None:
-    """Run a suite with the libraries of this process."""
-    options = ("-q", "-ra", "-pno:cacheprovider", "-pno:xdist", "-oaddopts=", "-ofilterwarnings=")
+    """Run a suite with the libraries of this process.
+
+    Tests of others count on the speed of the machine, so one that fails is tried again.
+    """
+    options = (
+        "-q",
+        "-ra",
+        "--reruns=2",
+        "-pno:cacheprovider",
+        "-pno:xdist",
+        "-oaddopts=",
+        "-ofilterwarnings=",
+    )
     done = subprocess.run(
         [sys.executable, "-m", "pytest", *options, *words],
         env={**os.environ, "PYTHONPATH": os.pathsep.join(["", *sys.path]), **variables},

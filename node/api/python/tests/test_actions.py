@@ -5,7 +5,7 @@ import threading
 from typing import TYPE_CHECKING
 
 import pytest
-from conftest import until
+from conftest import LEASE, PATIENCE, until
 from test_worker import at_work
 
 from taskstore import Add, Complete, Failure, Release, Settle, TaskNotFoundError, Worker
@@ -27,8 +27,8 @@ def test_a_task_can_be_cancelled_and_run_again(store: Store) -> None:
         return "too late"
 
     with at_work(worker):
-        created = store.create("mail", lease=0.6)
-        assert started.wait(10)
+        created = store.create("mail", lease=LEASE)
+        assert started.wait(PATIENCE)
         store.cancel(created.id)
         assert store.get(created.id).state == "CANCELLED"
         store.run_now(created.id)

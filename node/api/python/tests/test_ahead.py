@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, TypeAlias
 
 import notes
 import pytest
-from conftest import until
+from conftest import PATIENCE, until
 
 from taskstore import Failure, Release, Task
 from taskstore.processes import Processes
@@ -40,8 +40,12 @@ def in_one_process(path: Path, steps: Callable[[Start], Awaitable[None]]) -> lis
         finally:
             pool.close()
 
-    asyncio.run(asyncio.wait_for(take(), 30))
+    asyncio.run(asyncio.wait_for(take(), 2 * PATIENCE))
     return path.read_text().split()
+
+
+def has_notes(path: Path) -> bool:
+    return path.exists() and bool(path.read_text())
 
 
 async def outcomes(runs: list[Run]) -> list[Outcome]:
@@ -54,7 +58,7 @@ def test_tasks_behind_a_long_one_can_be_left(tmp_path: Path) -> None:
 
     async def steps(start: Start) -> None:
         runs = [start(notes.wait, str(gate)), *(start(notes.note, str(number)) for number in range(9))]
-        await asyncio.to_thread(until, (tmp_path / "notes").exists)
+        await asyncio.to_thread(until, lambda: has_notes(tmp_path / "notes"))
         assert [run.leave() for run in runs] == [False, *[True] * 9]
         runs.append(start(notes.note, "later"))
         gate.unlink()
@@ -86,7 +90,7 @@ def test_a_cancelled_task_takes_none_of_the_others_with_it(tmp_path: Path) -> No
 
     async def steps(start: Start) -> None:
         runs = [start(notes.wait, str(gate)), *(start(notes.note, str(number)) for number in range(9))]
-        await asyncio.to_thread(until, (tmp_path / "notes").exists)
+        await asyncio.to_thread(until, lambda: has_notes(tmp_path / "notes"))
         runs[4].cancel()
         runs[0].cancel()
         ends = await outcomes(runs)

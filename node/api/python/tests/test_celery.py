@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 from celery import chain, chord, group
-from conftest import PATIENCE, until
+from conftest import LEASE, PATIENCE, until
 from kombu import Connection, Exchange, Queue
 from shop import Shop
 
@@ -19,8 +19,6 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from conftest import Member
-
-LEASE = 1.5
 
 
 class StoreShop(Shop):
@@ -75,7 +73,7 @@ def test_a_stop_gives_waiting_tasks_back_at_once(shop: StoreShop) -> None:
         shop.send("run", f"stop-{number}", 1)
     until(lambda: shop.count("stop-0"))
     worker.terminate()
-    assert worker.wait(30) == 0
+    assert worker.wait(PATIENCE) == 0
     stats = shop.store.stats("celery")
     assert (stats["running"], stats["abandoned_total"]) == (0, 0)
     assert stats["completed"] + stats["available"] == 6
@@ -93,10 +91,11 @@ def test_workers_go_on_after_a_restart_of_the_store(
     shop = StoreShop(tmp_path, own_member.endpoint, namespace)
     try:
         shop.worker()
-        through = shop.send("run", "through", 2)
+        through = shop.send("run", "through", 0, "gate")
         until(lambda: shop.count("through"))
         own_member.kill()
         assert own_member.start()
+        shop.open("gate")
         assert shop.send("add", 3, 4).get(timeout=PATIENCE) == 7
         assert through.get(timeout=PATIENCE) == 1
         until(lambda: shop.store.stats("celery")["completed"] == 2)
@@ -108,15 +107,16 @@ def test_workers_go_on_after_a_restart_of_the_store(
 def test_tasks_go_on_through_an_outage_that_is_longer_than_the_deadline(
     tmp_path: Path, own_member: Member, namespace: str
 ) -> None:
-    shop = StoreShop(tmp_path, own_member.endpoint, namespace, "&deadline=1")
+    shop = StoreShop(tmp_path, own_member.endpoint, namespace, f"&deadline={LEASE}")
     try:
         shop.worker("-E")
-        through = shop.send("run", "through", 8)
+        through = shop.send("run", "through", 0, "gate")
         until(lambda: shop.count("through"))
         own_member.kill()
         log = tmp_path / "0.log"
-        until(lambda: log.read_text().count("could not be extended") > 3, "the end of several deadlines")
+        until(lambda: log.read_text().count("could not be extended") > 1, "the end of several deadlines")
         assert own_member.start()
+        shop.open("gate")
         assert shop.send("add", 3, 4).get(timeout=PATIENCE) == 7
         assert through.get(timeout=PATIENCE) == 1
         until(lambda: shop.store.stats("celery")["completed"] == 2)
@@ -135,7 +135,7 @@ def test_queues_may_have_any_name(connection: Any, store: Store) -> None:
     for name in ("high priority", "ada@example.com", "-", "größe", "x" * 200, "orders"):
         with connection.SimpleQueue(name) as queue:
             queue.put({"to": name})
-            message = queue.get(timeout=10)
+            message = queue.get(timeout=PATIENCE)
             assert message.payload == {"to": name}
             message.ack()
     assert "orders" in {queue.name for queue in store.queues()}
@@ -158,7 +158,7 @@ def test_a_dropped_connection_keeps_only_the_tasks_that_run(
 ) -> None:
     """Celery drops a broken connection so, and forgets the tasks that no process has begun."""
     got = []
-    connection = Connection(f"taskstore+http://{member.endpoint}/{namespace}?lease=3")
+    connection = Connection(f"taskstore+http://{member.endpoint}/{namespace}?lease={LEASE}")
     consumer = connection.Consumer([Queue("orders")], callbacks=[lambda _, message: got.append(message)])
     connection.Producer().publish("runs", routing_key="orders")
     connection.Producer().publish("waits", routing_key="orders")
@@ -179,9 +179,13 @@ def test_a_dropped_connection_keeps_only_the_tasks_that_run(
 def test_a_payload_of_another_program_is_discarded_with_the_reason(connection: Any, store: Store) -> None:
     store.create("orders", "no message", id="strange")
     with connection.SimpleQueue("orders") as queue:
-        with pytest.raises(queue.Empty):
-            queue.get(timeout=0.5)
-        until(lambda: store.get("strange").state == "DISCARDED")
+
+        def is_discarded() -> bool:
+            with pytest.raises(queue.Empty):
+                queue.get(timeout=0.1)
+            return store.get("strange").state == "DISCARDED"
+
+        until(is_discarded)
     assert "no message of Celery" in store.get("strange").error
 
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 from brokers import OneMember, OneRedis, ThreeMembers, ThreeRedis
-from conftest import until
+from conftest import LEASE, until
 from kombu.exceptions import OperationalError
 from shop import Shop, kill
 
@@ -21,7 +21,6 @@ if TYPE_CHECKING:
     from brokers import Broker
     from conftest import Member
 
-LEASE = 2.0
 STORE, REDIS = OneMember, OneRedis
 
 
@@ -96,9 +95,10 @@ def test_a_restart_of_the_broker(
     shop.worker()
     names = [f"{kind.__name__}-{number.name}-{one}" for one in range(20)]
     for name in names:
-        shop.send("run", name, 0.2)
+        shop.send("run", name, 0, f"{names[0]}-gate")  # So most tasks are still at the broker.
     until(lambda: shop.count(names[0]))
     broker.restart(number)
+    shop.open(f"{names[0]}-gate")
     shop.send("run", f"{names[0]}-next", 0)
     until(lambda: shop.count(f"{names[0]}-next-ended") and not broker.left(), "the end of all tasks")
     assert all(shop.count(name) for name in names) == is_all_done
@@ -123,6 +123,8 @@ def test_producers_get_errors_while_redis_has_no_primary(play: Play) -> None:
     broker.kill_leader()
     with pytest.raises(OperationalError):
         shop.send("run", "ThreeRedis-while", 0)
+    assert isinstance(broker, ThreeRedis)
+    broker.miss_the_primary()
     until(lambda: is_sent(shop, "ThreeRedis-after"), "another primary")
 
 

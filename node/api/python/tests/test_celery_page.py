@@ -9,18 +9,22 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from shop import kill
+
 if TYPE_CHECKING:
     from conftest import Member
 
 PAGE = Path(__file__).parents[4] / "docs" / "celery.md"
 BLOCK = re.compile(r"^```(?P<words>.*)\n(?P<text>(?:.*\n)*?)```$", re.MULTILINE)
-SECONDS_MAX = 90
+SECONDS_MAX = 300
 
 
 def test_the_page_of_celery_works(tmp_path: Path, member: Member) -> None:
-    commands = ["set -eu -o pipefail", "trap 'kill $(jobs -p); wait' EXIT"]
+    commands = ["set -eu -o pipefail"]
     for block in BLOCK.finditer(PAGE.read_text()):
         text = block["text"].replace("localhost:7400", f"{member.endpoint}/page")
+        # The worker of a busy machine may take longer to start than a reader waits.
+        text = text.replace("timeout=30", f"timeout={SECONDS_MAX / 2}")
         match block["words"].split():
             case ["python", "file", name]:
                 (tmp_path / name).write_text(text)
@@ -30,16 +34,21 @@ def test_the_page_of_celery_works(tmp_path: Path, member: Member) -> None:
     assert len(commands) > 3
     tools = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
     variables = {"PATH": tools, "PYTHONPATH": os.pathsep.join(sys.path), "PYTHONWARNINGS": "ignore"}
-    done = subprocess.run(
-        ["bash", "-xc", "\n".join(commands)],
-        env=os.environ | variables,
-        cwd=tmp_path,
-        stdin=subprocess.DEVNULL,
-        capture_output=True,
-        text=True,
-        timeout=SECONDS_MAX,
-        check=False,
-    )
-    assert done.returncode == 0, done.stdout + done.stderr + (tmp_path / "worker.log").read_text()
-    assert done.stdout.startswith("3\n")
-    assert "pong" in done.stdout
+    output, errors = tmp_path / "output", tmp_path / "errors"
+    with output.open("wb") as shown, errors.open("wb") as told:
+        page = subprocess.Popen(
+            ["bash", "-xc", "\n".join(commands)],
+            env=os.environ | variables,
+            cwd=tmp_path,
+            stdin=subprocess.DEVNULL,
+            stdout=shown,
+            stderr=told,
+            start_new_session=True,
+        )
+    try:
+        code = page.wait(SECONDS_MAX)
+    finally:
+        kill(page)
+    assert code == 0, output.read_text() + errors.read_text() + (tmp_path / "worker.log").read_text()
+    assert output.read_text().startswith("3\n")
+    assert "pong" in output.read_text()

@@ -9,7 +9,7 @@ from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING
 
 import pytest
-from conftest import PATIENCE, until
+from conftest import LEASE, PATIENCE, until
 from opentelemetry import trace
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
@@ -43,7 +43,7 @@ def test_an_attempt_that_takes_too_long_is_cancelled_and_has_failed(store: Store
         until(lambda: task.cancelled)
 
     store.set_queue("slow", retry_first=60)
-    created = store.create("slow", run_max=0.5, lease=1)
+    created = store.create("slow", run_max=LEASE)
     worker.run()
     # The worker may give up a moment before the store does.
     until(lambda: store.get(created.id).state == "RETRYABLE")

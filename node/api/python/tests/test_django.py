@@ -141,9 +141,10 @@ def test_tasks_give_results_and_errors(worker: subprocess.Popen[bytes]) -> None:
     assert failed.errors[0].exception_class is ZeroDivisionError
     assert "shop_tasks.py" in failed.errors[0].traceback
 
-    later = shop_tasks.add.using(run_after=timezone.now() + timedelta(seconds=1)).enqueue(3, 4)
+    start = timezone.now().replace(microsecond=0) + timedelta(seconds=2)
+    later = shop_tasks.add.using(run_after=start).enqueue(3, 4)
     assert ended(later).return_value == 7
-    assert later.started_at >= later.enqueued_at + timedelta(seconds=0.9)
+    assert later.started_at >= start
     assert ended(shop_tasks.coroutine.enqueue()).return_value == "done"
 
     worker.terminate()

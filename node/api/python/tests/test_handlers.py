@@ -134,7 +134,7 @@ import asyncio
 from taskstore import Worker
 
 async def main():
-    worker = Worker()
+    worker = Worker(concurrency=1)  # No claim waits that could get the task back.
     started = asyncio.Event()
 
     @worker.handler("mail")
@@ -181,10 +181,10 @@ def test_a_mail_does_not_wait_for_all_reports(store: Store) -> None:
     def send(task: Task) -> None:
         done.append(task.queue)
 
-    store.create_many("reports", range(200))
+    store.create_many("reports", range(1_000))
     with at_work(worker):
-        until(lambda: len(done) == 201)
-    assert done.index("mail") < 100, "only what the worker has claimed already comes first"
+        until(lambda: "mail" in done)
+    assert done.index("mail") < 500, "only what the worker has claimed already comes first"
 
 
 def test_a_release_may_be_a_class_of_the_program(store: Store) -> None:

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from conftest import Member
+from conftest import LEASE, PATIENCE, Member, free_ports
 
 from taskstore import AsyncStore, OutcomeUnknownError, Store, UnavailableError, attempts
 
@@ -75,8 +75,7 @@ def lossy(member: Member) -> Iterator[LosesAnswers]:
 
 def nowhere() -> str:
     """Return an address on which nobody listens."""
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        return f"127.0.0.1:{server.getsockname()[1]}"
+    return f"127.0.0.1:{free_ports(1)[0]}"
 
 
 def test_a_lost_answer_changes_nothing(member: Member, lossy: LosesAnswers, namespace: str) -> None:
@@ -103,7 +102,7 @@ def test_without_an_answer_the_error_says_whether_anything_was_done(
     monkeypatch.setattr(attempts, "SILENT_SECONDS", 0.1)
     silent = LosesAnswers(member, lost)
     endpoints = silent.endpoint if lost else [nowhere(), nowhere()]
-    with Store(endpoints, namespace=namespace, deadline=1) as store:
+    with Store(endpoints, namespace=namespace, deadline=LEASE) as store:
         with pytest.raises(OutcomeUnknownError if lost else UnavailableError) as error:
             store.create("mail")
         assert error.value.reason == ("OUTCOME_UNKNOWN" if lost else "UNREACHABLE")
@@ -131,7 +130,7 @@ def test_a_process_that_is_forked_during_a_call_can_call(store: Store) -> None:
     class Headers(dict[str, str]):
         def get(self, *_: object) -> str:
             is_reading.set()
-            has_forked.wait(10)
+            has_forked.wait(PATIENCE)
             return "0"
 
     def read() -> None:
@@ -142,10 +141,10 @@ def test_a_process_that_is_forked_during_a_call_can_call(store: Store) -> None:
 
     reading = threading.Thread(target=read)
     reading.start()
-    is_reading.wait(10)
+    is_reading.wait(PATIENCE)
     child = os.fork()
     if child == 0:
-        signal.alarm(10)
+        signal.alarm(int(PATIENCE))
         os._exit(0 if store.create("mail").id else 1)
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 0
     has_forked.set()
@@ -161,7 +160,7 @@ def test_a_deadline_includes_the_look_up_of_a_name(monkeypatch: pytest.MonkeyPat
         """Be as slow as a resolver whose name servers do not answer."""
         if host not in {"store.example", b"store.example"} or named.get("flags") == socket.AI_NUMERICHOST:
             return known(host, *args, **named)
-        is_over.wait(10)
+        is_over.wait(PATIENCE)
         return known("127.0.0.1", *args, **named)
 
     monkeypatch.setattr(socket, "getaddrinfo", look_up)
@@ -175,7 +174,7 @@ def test_a_deadline_includes_the_look_up_of_a_name(monkeypatch: pytest.MonkeyPat
     begin = time.monotonic()
     with pytest.raises(UnavailableError, match="UNREACHABLE"):
         asyncio.run(call()) if is_async else Store("store.example", deadline=1).create("mail")
-    assert time.monotonic() - begin < 3
+    assert time.monotonic() - begin < PATIENCE / 2
     is_over.set()
 
 

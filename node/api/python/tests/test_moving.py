@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 from brokers import OneMember, OneRedis, RedisServer
-from conftest import until
+from conftest import LEASE, until
 from shop import Shop
 
 from taskstore import Store
@@ -93,7 +93,7 @@ def test_tables_of_sqlite_move_while_the_app_writes(tmp_path: Path, store: Store
 
 def test_celery_takes_its_tasks_along(tmp_path: Path, member: Member) -> None:
     """`celery migrate` moves tasks that wait, and those with an ETA."""
-    brokers = [kind(tmp_path, 5) for kind in (OneRedis, OneMember)]
+    brokers = [kind(tmp_path, LEASE) for kind in (OneRedis, OneMember)]
     old, new = brokers
     folders = [tmp_path / "old", tmp_path / "new"]
     for folder in folders:
@@ -108,7 +108,7 @@ def test_celery_takes_its_tasks_along(tmp_path: Path, member: Member) -> None:
             before.send("run", name, 0)
         before.send("run", "moved-late", 0, countdown=8)
         urls = [str(broker.settings["broker_url"]) for broker in brokers]
-        migrating = after.celery("migrate", "--ack-messages", "--timeout=3", *urls)
+        migrating = after.celery("migrate", "--ack-messages", f"--timeout={LEASE:.0f}", *urls)
         assert migrating.wait(60) == 0
         assert (old.left(), new.left()) == (0, 6)
         after.worker()

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import os
 import signal
-import time
 from typing import TYPE_CHECKING
 
 import pytest
-from conftest import until
+from conftest import LEASE, until
 from test_worker import HEAD, TAIL
 
 from taskstore import Store, TaskFailedError
@@ -64,26 +63,29 @@ def test_handlers_may_start_processes_which_end_with_theirs(
 ) -> None:
     worker = program(f"""{HEAD}
 import multiprocessing
+from pathlib import Path
 
 worker = Worker(processes=True, concurrency=1)
 
-def wait(_: object) -> None:
+def wait(name: str) -> None:
     sys.stdout.write(f"{{os.getpid()}}\\n")
     sys.stdout.flush()
-    time.sleep(60)
+    Path(name).touch()
+    time.sleep(600)
 
 @worker.handler("sums")
 def work(task: Task) -> int:
     with multiprocessing.get_context("fork").Pool(2) as pool:
         total = sum(pool.map(abs, task.payload))
-    ended = multiprocessing.get_context("fork").Process(target=wait, args=(1,))
+    ended = multiprocessing.get_context("fork").Process(target=wait, args=("ended",))
     ended.start()
     ended.terminate()
     ended.join()
     if task.attempts == 1:
         pool = multiprocessing.get_context("fork").Pool(2)
         pool.map_async(wait, "ab", 1)
-        time.sleep(1)
+        while not all(map(os.path.exists, "ab")):
+            time.sleep(0.01)
         os.kill(os.getpid(), signal.SIGKILL)
     return total
 {TAIL}""")
@@ -95,7 +97,7 @@ def work(task: Task) -> int:
 
 
 def test_a_process_is_ended_when_its_lease_is_lost(store: Store, program: Callable[[str], Program]) -> None:
-    program(f"""{HEAD}
+    worker = program(f"""{HEAD}
 worker = Worker(processes=True, concurrency=1)
 
 @worker.handler("mail")
@@ -104,7 +106,8 @@ def work(task: Task) -> int:
         os.kill(os.getpid(), signal.SIGKILL)
     if task.payload == "hang":
         try:
-            while True: pass
+            print("hanging", flush=True)
+            while True: time.sleep(0.01)
         finally:
             open("cleaned-up", "w").close()
     return os.getpid()
@@ -113,9 +116,8 @@ def work(task: Task) -> int:
     assert store.result(store.create("mail").id) == first, "processes are used again"
     with pytest.raises(TaskFailedError, match="the process of the handler ended with exit code -9"):
         store.result(store.create("mail", "crash", attempts_max=1).id)
-    hanging = store.create("mail", "hang", lease=0.6).id
-    until(lambda: store.get(hanging).state == "RUNNING")
-    time.sleep(0.3)
+    hanging = store.create("mail", "hang", lease=LEASE).id
+    until(lambda: "hanging" in worker.output.read_text())
     store.complete(store.get(hanging))
     assert store.result(store.create("mail").id) != first
 
@@ -130,11 +132,11 @@ worker = Worker(processes=True, concurrency=1)
 def work(task: Task) -> int:
     if task.abandonments == 0:
         print(os.getpid(), flush=True)
-        time.sleep(60)
+        time.sleep(600)
     return task.abandonments
 {TAIL}"""
     killed = program(text)
-    task_id = store.create("mail", lease=1).id
+    task_id = store.create("mail", lease=LEASE).id
     until(killed.output.read_text)
     killed.process.kill()
     program(text)

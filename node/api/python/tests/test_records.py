@@ -6,7 +6,7 @@ import time
 from typing import TYPE_CHECKING
 
 import pytest
-from conftest import until
+from conftest import LEASE, PATIENCE, until
 
 from taskstore import (
     Add,
@@ -82,7 +82,7 @@ def test_changes_are_told_in_order_to_those_who_wait(store: Store) -> None:
     start = Position("settings/", store.put("settings/a", 1))
     change = threading.Timer(0.3, lambda: store.write(Put("settings/b", 2), Delete("settings/a")))
     change.start()
-    changes, after = store.changes(start, wait=10)
+    changes, after = store.changes(start, wait=60)
     change.join()
     assert {(change.record.key, change.removed) for change in changes} == {
         ("settings/a", True),
@@ -136,12 +136,14 @@ def test_the_value_under_a_lock_can_stay_for_the_next_holder(store: Store) -> No
 
 def test_one_at_a_time_holds_a_lock(store: Store) -> None:
     inside: list[int] = []
+    is_refused = threading.Event()
 
     def count(number: int) -> None:
-        with store.lock("nightly", lease=1.5) as lock:
+        with store.lock("nightly", lease=LEASE) as lock:
             inside.append(number)
             assert inside == [number]
-            time.sleep(1.7)  # Longer than the lease.
+            assert is_refused.wait(PATIENCE)
+            time.sleep(0.1 if number else LEASE + 1)
             store.put("last", number, lease=None)
             assert not lock.is_lost
             inside.remove(number)
@@ -152,14 +154,15 @@ def test_one_at_a_time_holds_a_lock(store: Store) -> None:
     until(lambda: inside)
     with pytest.raises(ConflictError, match="record nightly is leased by"), store.lock("nightly", wait=0):
         pass
+    is_refused.set()
     for thread in threads:
-        thread.join(30)
+        thread.join(PATIENCE)
     assert store.record("nightly") is None, "nothing is left of a lock"
 
 
 def test_a_lost_lock_is_noticed_and_fences_its_holder(store: Store) -> None:
     with pytest.raises(LeaseLostError, match="the lock leader was lost before its block ended"):  # noqa: PT012
-        with store.lock("leader", lease=1.5) as lock:
+        with store.lock("leader", lease=LEASE) as lock:
             store.put("leader", "me", lease=lock.lease)
             with pytest.raises(ConflictError):
                 store.put("leader", "somebody else")
@@ -177,16 +180,16 @@ def test_a_lock_does_not_hide_the_error_of_its_block(store: Store) -> None:
 
 
 def test_locks_for_asyncio(member: Member, namespace: str) -> None:
-    async def count(store: AsyncStore, inside: list[int]) -> None:
-        async with store.lock("nightly", lease=1.5) as lock:
+    async def count(store: AsyncStore, inside: list[int], seconds: float) -> None:
+        async with store.lock("nightly", lease=LEASE) as lock:
             inside.append(1)
-            await asyncio.sleep(1.7)
+            await asyncio.sleep(seconds)
             assert (inside, lock.is_lost) == ([1], False)
             inside.clear()
 
     async def play() -> None:
         async with AsyncStore(member.endpoint, namespace=namespace) as store:
             inside: list[int] = []
-            await asyncio.gather(*(count(store, inside) for _ in range(3)))
+            await asyncio.gather(*(count(store, inside, seconds) for seconds in (LEASE + 1, 0.1, 0.1)))
 
     asyncio.run(play())

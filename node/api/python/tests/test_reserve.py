@@ -34,8 +34,9 @@ def test_short_tasks_are_claimed_ahead_and_long_ones_are_not(monkeypatch: pytest
 
 def test_tasks_that_wait_too_long_are_given_back() -> None:
     tasks: Reserve[str] = Reserve()
-    tasks.add(["one", "two"], 2, time.monotonic(), lease=30)
+    before = time.monotonic()
+    tasks.add(["one", "two"], 2, before, lease=30)
     assert list(tasks.take(1)) == ["one"]
-    assert list(tasks.late(time.monotonic())) == []
+    assert list(tasks.late(before)) == []
     assert list(tasks.late(time.monotonic() + reserve.WAIT_SECONDS)) == ["two"]
     assert tasks.room(0) == 0

@@ -66,7 +66,7 @@ def test_a_program_sends_receives_and_deletes(
     variables = {**os.environ, **VARIABLES, "AWS_ENDPOINT_URL_SQS": endpoint}
     for command in commands:
         done = subprocess.run(
-            command, cwd=folder, env=variables, capture_output=True, text=True, check=False, timeout=300
+            command, cwd=folder, env=variables, capture_output=True, text=True, check=False, timeout=600
         )
         assert done.returncode == 0, done.stdout + done.stderr
     assert done.stdout == "grüße from ann\n"
@@ -117,7 +117,7 @@ def test_no_message_is_lost_with_the_leader(tmp_path: Path, monkeypatch: pytest.
             aws_access_key_id="any",
             aws_secret_access_key="any",  # noqa: S106
         )
-        url = client.create_queue(QueueName="mail", Attributes={"VisibilityTimeout": "5"})["QueueUrl"]
+        url = client.create_queue(QueueName="mail", Attributes={"VisibilityTimeout": "20"})["QueueUrl"]
         deleted: set[str] = set()
         deadline = time.monotonic() + 2 * PATIENCE
 

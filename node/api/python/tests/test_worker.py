@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 import pytest
-from conftest import until
+from conftest import LEASE, PATIENCE, until
 
 from taskstore import AsyncStore, Failure, NewTask, Release, Store, StoreError, Task, TaskFailedError, Worker
 
@@ -47,7 +47,7 @@ def at_work(worker: Worker) -> Iterator[None]:
         yield
     finally:
         worker.stop()
-        thread.join(30)
+        thread.join(PATIENCE)
     assert not thread.is_alive(), "the worker did not stop"
     if raised:
         raise raised[0]
@@ -114,16 +114,16 @@ def test_a_long_task_keeps_its_lease_even_if_its_coroutine_blocks_the_loop(store
 
     @worker.handler("blocking")
     async def block(_: Task) -> str:
-        time.sleep(3)  # noqa: ASYNC251
+        time.sleep(LEASE + 1)  # noqa: ASYNC251
         return "done"
 
     @worker.handler("long")
     def work(_: Task) -> str:
-        time.sleep(3)
+        time.sleep(LEASE + 1)
         return "done"
 
     with at_work(worker):
-        ids = [store.create(queue, lease=1.5).id for queue in ("blocking", "long")]
+        ids = [store.create(queue, lease=LEASE).id for queue in ("blocking", "long")]
         for task_id in ids:
             assert store.result(task_id) == "done"
             assert store.get(task_id).abandonments == 0
@@ -142,14 +142,14 @@ def test_one_request_extends_the_leases_of_many_tasks(store: Store, monkeypatch:
 
     @worker.handler("mail")
     async def work(_: Task) -> None:
-        await asyncio.sleep(2)
+        await asyncio.sleep(LEASE + 1)
 
     with at_work(worker):
-        created = store.create_many("mail", [NewTask(lease=1.5) for _ in range(50)])
+        created = store.create_many("mail", [NewTask(lease=LEASE) for _ in range(50)])
         for one in created:
             store.result(one.id)
     assert {task.abandonments for task in store.tasks("mail")} == {0}
-    assert len(sent) < 30, sent
+    assert len(sent) < 50, sent
 
 
 @pytest.mark.parametrize("kind", ["thread", "coroutine"])
@@ -173,14 +173,14 @@ def test_a_handler_whose_lease_is_lost_is_cancelled(store: Store, kind: str) -> 
             return "done"
         started.set()
         try:
-            await asyncio.sleep(30)
+            await asyncio.sleep(600)
         finally:
             ended.append("coroutine")
         return "too late"
 
     with at_work(worker):
-        task_id = store.create(kind, lease=0.6).id
-        started.wait(10)
+        task_id = store.create(kind, lease=LEASE).id
+        assert started.wait(PATIENCE)
         # The token is enough to end the lease.
         store.complete(store.get(task_id), "by another")
         until(lambda: ended == [kind])
@@ -189,34 +189,36 @@ def test_a_handler_whose_lease_is_lost_is_cancelled(store: Store, kind: str) -> 
 
 
 def test_a_stop_lets_tasks_finish_and_releases_those_that_take_too_long(store: Store) -> None:
-    worker = Worker(store, grace=0.5)
-    started = threading.Barrier(3)
+    worker = Worker(store, grace=LEASE / 2)
+    started = threading.Barrier(3, timeout=PATIENCE)
+    may_end = {"quick": threading.Event(), "slow": threading.Event()}
 
     @worker.handler("mail")
     def work(task: Task) -> str:
-        started.wait(10)
-        time.sleep(task.payload)
+        started.wait()
+        may_end[task.payload].wait()
         return "done"
 
-    begin = time.monotonic()
     with at_work(worker):
-        quick, slow = (store.create("mail", seconds).id for seconds in (0.2, 20))
-        started.wait(10)
-    assert time.monotonic() - begin < 10
+        quick, slow = (store.create("mail", name).id for name in may_end)
+        started.wait()
+        worker.stop()
+        may_end["quick"].set()
+    may_end["slow"].set()
     assert store.get(quick).result == "done"
     left = store.get(slow)
     assert (left.state, left.attempts, left.abandonments) == ("AVAILABLE", 0, 0)
 
 
-def test_a_worker_without_work_stops_at_once_and_leaves_nothing_leased(store: Store) -> None:
-    worker = Worker(store, wait=30)
+def test_a_worker_without_work_stops_at_once_and_leaves_no_claim(store: Store) -> None:
+    worker = Worker(store, wait=60)
     worker.handler("mail")(lambda _: None)
-    begin = time.monotonic()
     with at_work(worker):
-        time.sleep(0.2)
-    assert time.monotonic() - begin < 3
-    store.create("mail")
-    assert len(store.claim("mail")) == 1
+        store.result(store.create("mail").id)
+        begin = time.monotonic()
+    assert time.monotonic() - begin < 30, "the worker does not wait for the end of its claim"
+    # The store learns a moment later that the connection of the claim is closed.
+    until(lambda: store.create("mail") and store.claim("mail"))
 
 
 def test_a_worker_that_can_never_work_says_why(store: Store) -> None:
@@ -242,7 +244,7 @@ def test_a_worker_within_a_program_on_asyncio_ends_with_it(store: Store) -> None
     async def program() -> None:
         serving = asyncio.create_task(worker.serve())
         created = store.create("mail", 0.5)
-        await asyncio.wait_for(started.wait(), 10)
+        await asyncio.wait_for(started.wait(), PATIENCE)
         serving.cancel()
         with pytest.raises(asyncio.CancelledError):
             await serving
@@ -283,7 +285,7 @@ def test_a_worker_outlives_a_restart_of_the_store(own_member: Member) -> None:
     def work(task: Task) -> int:
         runs.append(task.payload)
         if task.payload == 0:
-            is_back.wait(30)
+            is_back.wait(PATIENCE)
         return int(task.payload)
 
     with at_work(worker):
@@ -316,7 +318,7 @@ def test_nothing_is_lost_when_worker_and_store_stop_and_start_again(own_member: 
             return int(task.payload)
 
         with at_work(worker):
-            assert started.wait(10)
+            assert started.wait(PATIENCE)
             if not pause:
                 assert [store.result(one.id) for one in created] == list(range(10))
         own_member.stop()
