@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+from contextlib import nullcontext
+from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any
 
 import boto3
@@ -151,6 +153,17 @@ def test_a_signature_shows_who_calls(guarded: Member) -> None:
     for pair in (("laravel", "wrong"), ("nobody", "secret" * 8)):
         with pytest.raises(ClientError, match=r"UnrecognizedClient.*the signature is refused"):
             client_of(guarded, pair=pair).list_queues()
+
+
+@pytest.mark.parametrize("minutes", [-20, -10, 10, 20])
+def test_a_signature_counts_for_15_minutes(
+    guarded: Member, monkeypatch: pytest.MonkeyPatch, minutes: int
+) -> None:
+    signed = datetime.now(timezone.utc) + timedelta(minutes=minutes)
+    monkeypatch.setattr("botocore.auth.get_current_datetime", lambda: signed)
+    client = client_of(guarded, pair=("laravel", "secret" * 8))
+    with nullcontext() if abs(minutes) < 15 else pytest.raises(ClientError, match="more than 15 minutes"):
+        client.list_queues()
 
 
 def test_the_suite_of_moto(tmp_path: Path, own_member: Member) -> None:

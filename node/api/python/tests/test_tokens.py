@@ -3,33 +3,33 @@
 from __future__ import annotations
 
 import json
+from contextlib import nullcontext
 from typing import TYPE_CHECKING
 
 import pytest
-from conftest import Member
+from rules import Guarded
 
 from taskstore import NotAllowedError, Store
+from taskstore.attempts import Answer
 from taskstore.tokens import shown
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
+    from conftest import Member
+
+    from taskstore.attempts import NoAnswer, Send
+
 
 @pytest.fixture
 def guarded(tmp_path: Path) -> Iterator[Member]:
     """A store in which `web` creates tasks, and `mailer` works."""
-    tokens = tmp_path / "tokens"
-    tokens.mkdir()
-    for name in ("web", "mailer"):
-        (tokens / name).write_text(name * 16)
     rules = [
         {"to": [{"token": "web"}], "may": ["Create", "Read"], "queues": ["mail"]},
         {"to": [{"token": "mailer"}], "may": ["Work"], "queues": ["mail"]},
     ]
-    file = tmp_path / "access.yaml"
-    file.write_text(json.dumps({"tokensSecretName": "tokens", "rules": rules}))
-    member = Member(tmp_path / "member", "--access", str(file))
+    member = Guarded(tmp_path, json.dumps(rules))
     yield member
     member.kill()
 
@@ -49,6 +49,31 @@ def test_a_program_does_what_its_token_allows(guarded: Member, tmp_path: Path) -
         file.write_text("mailer" * 16)
         (task,) = store.claim("mail")
         store.complete(task)
+
+
+@pytest.mark.parametrize("is_renewed", [True, False])
+def test_the_file_is_read_once_more_after_a_token_has_expired(
+    guarded: Member, tmp_path: Path, *, is_renewed: bool
+) -> None:
+    file = tmp_path / "token"
+    file.write_text("expired")
+    sent: list[str] = []
+
+    class Expiring(Store):
+        """Tokens of `taskstore dev` never expire, so this refuses one in place of the store."""
+
+        def _send(self, send: Send) -> Answer | NoAnswer:
+            sent.append(send.headers["authorization"].removeprefix("Bearer "))
+            if sent[-1] != "expired":
+                return super()._send(send)
+            if is_renewed:
+                file.write_text("web" * 16)
+            return Answer(401, {}, b'{"reason": "TOKEN_EXPIRED", "detail": "the token has expired"}')
+
+    with Expiring(guarded.endpoint, token_file=file) as store:
+        with nullcontext() if is_renewed else pytest.raises(NotAllowedError, match="TOKEN_EXPIRED"):
+            store.create("mail")
+    assert sent == ["expired", "web" * 16 if is_renewed else "expired"]
 
 
 def test_a_token_is_shown_only_where_nobody_else_reads_it(tmp_path: Path) -> None:
