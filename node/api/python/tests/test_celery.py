@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import base64
+import json
+import urllib.error
+import urllib.request
 from typing import TYPE_CHECKING, Any
 
 import pytest
 from celery import chain, chord, group
-from conftest import LEASE, PATIENCE, until
+from conftest import LEASE, PATIENCE, free_ports, until
 from kombu import Connection, Exchange, Queue
 from shop import Shop
 
@@ -83,6 +87,29 @@ def test_a_stop_gives_waiting_tasks_back_at_once(shop: StoreShop) -> None:
 def test_beat_sends_its_tasks(shop: StoreShop) -> None:
     shop.worker("-B", "-s", str(shop.folder / "schedule"))
     until(lambda: shop.count("tick") > 2, "the third tick")
+
+
+def test_flower_shows_workers_and_their_tasks(shop: StoreShop) -> None:
+    (port,) = free_ports(1)
+    shop.worker("-E", "-n", "baker@shop")
+    shop.celery("flower", "--address=127.0.0.1", f"--port={port}", "--basic-auth=ada:apples")
+
+    def shown(path: str) -> Any:
+        login = {"Authorization": f"Basic {base64.b64encode(b'ada:apples').decode()}"}
+        request = urllib.request.Request(f"http://127.0.0.1:{port}/api/{path}", headers=login)
+        try:
+            with urllib.request.urlopen(request, timeout=PATIENCE) as answer:  # noqa: S310
+                return json.load(answer)
+        except urllib.error.URLError:
+            return {}
+
+    def shows_a_result() -> bool:
+        """Send another task each time, because Flower misses the events from before its start."""
+        shop.send("add", 3, 4).get(timeout=PATIENCE)
+        return any(task["result"] == "7" for task in shown("tasks").values())
+
+    until(lambda: "stats" in shown("workers?refresh=1").get("baker@shop", {}), "an answer of the worker")
+    until(shows_a_result)
 
 
 def test_workers_go_on_after_a_restart_of_the_store(
