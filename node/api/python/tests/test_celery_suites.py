@@ -64,11 +64,37 @@ class test_turned_priorities(BasePriority):
 """
 """`BaseTimeToLive` is left out, as workers drop expired tasks, and `BaseFailover`, as one URL is enough."""
 ALL = tuple(f"t/integration/test_{name}.py" for name in ("inspect", "tasks", "canvas"))
+CHAINS = (
+    "simple_chain",
+    "complex_chain",
+    "group_in_center_of_chain",
+    "nested_chain_group_mid",
+    "task_replaced_with_chain",
+    "chain_of_task_a_group_and_a_chord",
+    "chain_of_chords_with_two_tasks",
+    "header_failure_fails_the_chords_after_it",
+)
+CHORDS = (
+    "empty_header_chord",
+    "parallel_chords",
+    "chord_in_chain_with_args",
+    "chord_in_chords_with_chains",
+    "nested_chord_group",
+    "nested_chord_group_chain_group_tail",
+    "chord_header_task_replaced_with_chain",
+    "chord_body_task_replaced_with_chain",
+    "error_propagates_to_chord_from_simple",
+    "error_propagates_to_chord_from_chain",
+    "error_propagates_to_chord_from_group",
+)
+"""Short tests of each shape. Both classes as a whole take minutes."""
 PART = (
     "t/integration/test_inspect.py",
     "t/integration/test_tasks.py::test_task_replacement",
     "t/integration/test_canvas.py::test_link_error",
     "t/integration/test_canvas.py::test_group",
+    *(f"t/integration/test_canvas.py::test_chain::test_{name}" for name in CHAINS),
+    *(f"t/integration/test_canvas.py::test_chord::test_{name}" for name in CHORDS),
 )
 LEFT_OUT = {
     "test_scheduled": "No worker has tasks for later, because the store holds them",
