@@ -30,7 +30,7 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use tracing::info;
 
 use crate::actions::{Action, Cost, MemberAction, PodAction};
-use crate::clients::objects::recheck;
+use crate::clients::objects::{listed, recheck};
 use crate::error::{Error, kubernetes};
 use crate::observe::objects as seen;
 use crate::world::{Budget, Pod as SeenPod};
@@ -136,8 +136,8 @@ async fn check_pods(scope: &Scope<'_>, from: MemberId, to: MemberId) -> Result<(
 }
 
 async fn pods(scope: &Scope<'_>, doing: &'static str) -> Result<Vec<SeenPod>, Error> {
-    let found = scope.api::<Pod>().list(&scope.ours()).await;
+    let found = listed::<Pod>(&scope.ctx.client, scope.cluster).await;
     let found = found.map_err(kubernetes(doing))?;
-    let pods = found.items.iter().filter_map(|pod| seen::pod(pod, ""));
+    let pods = found.iter().filter_map(|pod| seen::pod(pod, ""));
     Ok(pods.collect())
 }

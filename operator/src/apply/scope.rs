@@ -2,7 +2,7 @@
 
 use crds::TaskStoreCluster;
 use crds::names::label;
-use kube::api::{ListParams, ObjectMeta};
+use kube::api::ObjectMeta;
 use kube::{Api, Resource, ResourceExt};
 
 use crate::clients::objects::Namespaced;
@@ -88,10 +88,5 @@ impl<'a> Scope<'a> {
         let labels = found.labels.as_ref();
         let cluster = labels.and_then(|labels| labels.get(label::CLUSTER));
         cluster.is_some_and(|cluster| cluster == self.name())
-    }
-
-    /// Selects the objects that are labelled for this cluster.
-    pub fn ours(&self) -> ListParams {
-        ListParams::default().labels(&format!("{}={}", label::CLUSTER, self.name()))
     }
 }

@@ -1,13 +1,16 @@
-//! Writes status only onto the version that it was computed from, and checks whether a version is still the
-//! newest.
+//! Lists the objects of a cluster, writes status only onto the version that it was computed from, and checks whether a
+//! version is still the newest.
 
+use crds::TaskStoreCluster;
+use crds::names::label;
 use k8s_openapi::NamespaceResourceScope;
-use kube::api::PostParams;
+use kube::api::{ListParams, PostParams};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::error::{Error, kubernetes, outdated};
+use crate::world::{cluster_name, namespace};
 
 /// A kind of object in a namespace.
 pub trait Namespaced:
@@ -33,6 +36,16 @@ pub fn within<K: Namespaced>(client: &Client, scope: Option<&str>) -> Api<K> {
         Some(namespace) => Api::namespaced(client.clone(), namespace),
         None => Api::all(client.clone()),
     }
+}
+
+/// Lists the objects that are labelled for a cluster, uncached.
+pub async fn listed<K: Namespaced>(
+    client: &Client,
+    cluster: &TaskStoreCluster,
+) -> kube::Result<Vec<K>> {
+    let api: Api<K> = Api::namespaced(client.clone(), namespace(cluster));
+    let ours = format!("{}={}", label::CLUSTER, cluster_name(cluster));
+    Ok(api.list(&ListParams::default().labels(&ours)).await?.items)
 }
 
 /// Replaces an object's status, and returns the new resourceVersion. Returns `Stale` if the object has

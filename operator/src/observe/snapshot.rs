@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crds::MemberId;
 use crds::cluster::{AccessMode, Spread};
-use crds::names::{self, label};
+use crds::names;
 use crds::status::OperationKind;
 use crds::{TaskStoreBackup, TaskStoreCluster, TaskStoreRestore};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 
 use super::cache::Cache;
@@ -19,7 +18,7 @@ use super::in_place::in_place;
 use super::kinds::{ClusterRef, Packed};
 use super::nodes::Nodes;
 use super::{objects, secrets};
-use crate::clients::objects::Namespaced;
+use crate::clients::objects::listed;
 use crate::resources;
 use crate::world::{
     Backups, Credentials, Member, Observed, Pod, PodPhase, Reading, Restore, cluster_name,
@@ -176,13 +175,4 @@ async fn restore(
     let restores: Api<TaskStoreRestore> = Api::namespaced(client.clone(), namespace(cluster));
     let found = restores.get_opt(name).await?;
     Ok(Some(objects::restore(found.as_ref(), cluster)))
-}
-
-async fn listed<K: Namespaced>(
-    client: &Client,
-    cluster: &TaskStoreCluster,
-) -> Result<Vec<K>, kube::Error> {
-    let api: Api<K> = Api::namespaced(client.clone(), namespace(cluster));
-    let ours = format!("{}={}", label::CLUSTER, cluster_name(cluster));
-    Ok(api.list(&ListParams::default().labels(&ours)).await?.items)
 }

@@ -7,21 +7,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result};
+use crds::MemberId;
 use crds::names::{self, label};
-use crds::{MemberId, TaskStoreBackup, TaskStoreRestore};
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret, Service, ServiceAccount};
-use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use k8s_openapi::api::core::v1::Secret;
 use kube::api::ListParams;
 use kube::runtime::reflector;
 
 use super::Place;
 use super::reach::Reach;
 use crate::certificates;
-use crate::clients::objects::Namespaced;
+use crate::clients::objects::{Namespaced, listed};
 use crate::clients::streams;
 use crate::observe::objects::owner;
-use crate::observe::{Cache, Caches, Nodes, OfCluster, observe};
+use crate::observe::{Cache, Caches, Nodes, OfCluster, Packed, observe};
 use crate::resources::secret::{self, entry};
 use crate::world::{
     Authority, Credentials, Link, Member, Observed, PodPhase, Report, VolumeState, identity, uid,
@@ -51,34 +50,35 @@ pub async fn look(place: &Place) -> Result<Observed> {
 
 /// Lists each kind once, as a watch does when it begins.
 async fn caches(place: &Place) -> Result<Caches> {
-    let of_cluster = format!("{}={}", label::CLUSTER, place.name());
-    let ours = ListParams::default().labels(&of_cluster);
-    let all = ListParams::default();
     Ok(Caches {
         clusters: Cache::filled(vec![place.cluster.clone()]),
-        pods: listed::<Pod, _>(place, &ours).await?,
-        claims: listed::<PersistentVolumeClaim, _>(place, &ours).await?,
-        services: listed::<Service, _>(place, &ours).await?,
-        accounts: listed::<ServiceAccount, _>(place, &ours).await?,
+        pods: ours(place).await?,
+        claims: ours(place).await?,
+        services: ours(place).await?,
+        accounts: ours(place).await?,
         // The caller needs no right to list them: an operator sees for itself what they lack.
         config_maps: Cache::over(reflector::store().0),
-        budgets: listed::<PodDisruptionBudget, _>(place, &ours).await?,
-        backups: listed::<TaskStoreBackup, _>(place, &all).await?,
-        restores: listed::<TaskStoreRestore, _>(place, &all).await?,
+        budgets: ours(place).await?,
+        backups: all(place).await?,
+        restores: all(place).await?,
         restores_elsewhere: Vec::new(),
         // The caller may have no right to read nodes.
         nodes: Nodes::default(),
     })
 }
 
-async fn listed<K, P>(place: &Place, which: &ListParams) -> Result<Cache<P>>
-where
-    P: OfCluster + From<K>,
-    K: Namespaced,
-{
-    let found = place.api::<K>().list(which).await;
-    let found = found.with_context(|| format!("list {}", K::plural(&())))?;
-    Ok(Cache::filled(found.items))
+async fn ours<K: Namespaced + OfCluster>(place: &Place) -> Result<Cache<Packed<K>>> {
+    let found = listed::<K>(&place.client, &place.cluster).await;
+    Ok(Cache::filled(found.with_context(listing::<K>)?))
+}
+
+async fn all<K: Namespaced + OfCluster>(place: &Place) -> Result<Cache<K>> {
+    let found = place.api::<K>().list(&ListParams::default()).await;
+    Ok(Cache::filled(found.with_context(listing::<K>)?))
+}
+
+fn listing<K: Namespaced>() -> String {
+    format!("list {}", K::plural(&()))
 }
 
 /// Asks every running member for its status, and keeps the reports that the operator would listen to: the
