@@ -1,4 +1,4 @@
-//! Runs one pass over one cluster: validate → dry-run a new template → observe → wait for first reports →
+//! Runs one pass over one cluster: validate → dry-run a changed pod → observe → wait for first reports →
 //! plan → apply → write status. While a spec is refused, the pass follows the last one that was accepted.
 //!
 //! Between passes the operator remembers only what it can read again. Whatever the next operator must know is
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crds::validate::obstacles;
-use crds::{TaskStoreCluster, Violation};
+use crds::{TaskStoreCluster, TaskStoreClusterSpec, Violation};
 use jiff::Timestamp;
 use kube::runtime::controller::Action as Requeue;
 
@@ -63,11 +63,7 @@ async fn pass(stored: &TaskStoreCluster, ctx: &Context, caches: &Caches) -> Resu
     if ctx.renew(stored, &key) {
         return Ok(Requeue::await_change());
     }
-    let refused = refused(ctx, stored, &key).await?;
-    let spec = match refused.is_empty() {
-        true => Some(stored.spec.clone()),
-        false => accepted::find(&ctx.client, stored).await?,
-    };
+    let (spec, refused) = followed(ctx, stored, &key).await?;
     let Some(spec) = spec else {
         write_status(ctx, stored, status::invalid(stored, &refused, now)).await?;
         return Ok(Requeue::requeue(PROOF_RETRY));
@@ -156,24 +152,29 @@ async fn note_reading(
     Ok(())
 }
 
-/// Returns why the spec cannot be followed: the rules that it breaks, or the API server's refusal of its pod. An
-/// accepted generation is not checked again.
-async fn refused(
+/// Returns the spec to follow, and why that is not the cluster's own: the rules that it breaks, or the API server's
+/// refusal of its pod. An accepted generation is not checked again.
+async fn followed(
     ctx: &Context,
     cluster: &TaskStoreCluster,
     key: &Key,
-) -> Result<Vec<Violation>, Error> {
-    let violations = obstacles(cluster);
+) -> Result<(Option<TaskStoreClusterSpec>, Vec<Violation>), Error> {
+    let mut refused = obstacles(cluster);
     let proven = ctx.held(key, |held| held.proven_generation);
-    if !violations.is_empty() || !proof::is_due(cluster, proven) {
-        return Ok(violations);
+    if refused.is_empty() && !proof::is_due(cluster, proven) {
+        return Ok((Some(cluster.spec.clone()), refused));
     }
-    let refusal = proof::refused(&ctx.client, cluster, &ctx.default_image).await?;
-    if refusal.is_none() {
-        let generation = cluster.metadata.generation;
-        ctx.held(key, |held| held.proven_generation = generation);
+    let kept = accepted::find(&ctx.client, cluster).await?;
+    if refused.is_empty() {
+        let image = &ctx.default_image;
+        refused.extend(proof::refused(&ctx.client, cluster, kept.as_ref(), image).await?);
     }
-    Ok(refusal.into_iter().collect())
+    if !refused.is_empty() {
+        return Ok((kept, refused));
+    }
+    let generation = cluster.metadata.generation;
+    ctx.held(key, |held| held.proven_generation = generation);
+    Ok((Some(cluster.spec.clone()), refused))
 }
 
 /// Requeues the cluster for the next moment at which there is something to do without news.

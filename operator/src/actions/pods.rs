@@ -68,7 +68,7 @@ rows! {
             replaces: Option<String>,
             cost: Cost
         } => Row::new("SetImage", format!("set image of {} to {image}", short(pod.member)), cost.is_safe_because())
-            .heals();
+            .heals().may_wait();
 
         /// Sets other images of the containers around a member, which runs on.
         SetAppImages {
@@ -81,11 +81,11 @@ rows! {
             let images = images.iter().map(|(container, image)| format!("{container} to {image}"));
             let images = images.collect::<Vec<_>>().join(", ");
             Row::new("SetAppImages", format!("set images beside {}: {images}", short(pod.member)),
-                "the member is not touched, and the change is refused when the pod has moved").heals()
+                "the member is not touched, and the change is refused when the pod has moved").heals().may_wait()
         };
 
         /// Deletes an outdated pod. Another one is created for the same member and volume.
         Renew(pod: Seen, cost: Cost) => Row::new("RenewPod",
-            format!("delete pod of {} (Outdated)", short(pod.member)), cost.is_safe_because()).heals();
+            format!("delete pod of {} (Outdated)", short(pod.member)), cost.is_safe_because()).heals().may_wait();
     }
 }

@@ -1,26 +1,24 @@
 //! Checks the pod of a new spec with a server-side dry run, before anything is changed. So a pod that the API
-//! server, an admission policy or the namespace's security standard refuses never replaces a running one. A
-//! change of the image alone is not checked.
+//! server, an admission policy or the namespace's security standard refuses never replaces a running one.
 
 use crds::conditions::get;
 use crds::names;
-use crds::{ConditionType, Reason, TaskStoreCluster, Violation};
+use crds::{ConditionType, Reason, TaskStoreCluster, TaskStoreClusterSpec, Violation};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::PostParams;
 use kube::{Api, Client};
 
 use crate::error::{Error, kubernetes, reason};
-use crate::resources::inputs::may_be_refused;
 use crate::resources::pod::Identity;
-use crate::resources::{self, blame};
+use crate::resources::{self, blame, inputs};
 use crate::world::{Start, cluster_name, namespace, uid};
 
 /// Part of the message when a quota is full. This refusal is ignored, because the real pod replaces a running
 /// one, which the dry run cannot know.
 const FULL_QUOTA: &str = "exceeded quota";
 
-/// Whether a dry run is due. A spec that changes the pods is checked once: not again after this process has
-/// proven it, or after status shows that it was taken up. Nothing is sent while the cluster is paused.
+/// Whether the spec is still to be checked. That happens once: not again after this process has proven it, or after
+/// status shows that it was taken up. Nothing is sent while the cluster is paused.
 pub fn is_due(cluster: &TaskStoreCluster, proven_generation: Option<i64>) -> bool {
     let status = cluster.status.clone().unwrap_or_default();
     let progressing = get(&status.conditions, ConditionType::Progressing);
@@ -28,31 +26,31 @@ pub fn is_due(cluster: &TaskStoreCluster, proven_generation: Option<i64>) -> boo
     let generation = cluster.metadata.generation;
     let is_taken_up = status.observed_generation == generation && !is_refused;
     let is_proven = proven_generation.is_some() && proven_generation == generation;
-    // The running pods were made from the same template.
-    let is_as_before = status.template.as_ref().is_some_and(|known| {
-        let hash = resources::revisions::template_hash(cluster, known.renderer_revision);
-        hash.as_ref() == Some(&known.hash)
-    });
-    may_be_refused(&cluster.spec)
-        && cluster.metadata.deletion_timestamp.is_none()
-        && !cluster.spec.paused
-        && !is_taken_up
-        && !is_proven
-        && !is_as_before
+    let is_looked_after = cluster.metadata.deletion_timestamp.is_none() && !cluster.spec.paused;
+    is_looked_after && !is_taken_up && !is_proven
 }
 
-/// Returns why the API server refuses a pod of this spec, with the field, or none if it accepts one.
+/// Returns why the API server refuses a pod of this spec, with the field, or none if it accepts one. `kept` is the last
+/// spec that it has accepted.
 pub async fn refused(
     client: &Client,
     cluster: &TaskStoreCluster,
+    kept: Option<&TaskStoreClusterSpec>,
     default_image: &str,
 ) -> Result<Option<Violation>, Error> {
-    let whole = match cluster.spec.template {
-        Some(_) => "spec.template",
-        None => "spec",
+    // The pod of a spec without any field needs no proof either.
+    let changed = inputs::changed(kept.unwrap_or(&Default::default()), &cluster.spec);
+    if changed.is_empty() {
+        return Ok(None);
+    }
+    // A refusal need not repeat the value that it is about.
+    let suspects = match (kept, &cluster.spec.template) {
+        (Some(_), _) => Vec::from_iter(changed).join(", "),
+        (None, Some(_)) => "spec.template".into(),
+        (None, None) => "spec".into(),
     };
     let violation = |field: Option<String>, message: String| Violation {
-        field: field.map_or(whole.into(), Into::into),
+        field: field.unwrap_or(suspects).into(),
         message: message.into(),
     };
     let pods: Api<Pod> = Api::namespaced(client.clone(), namespace(cluster));

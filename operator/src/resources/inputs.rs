@@ -7,7 +7,7 @@
 //! or the next operator restarts all members. The test with the golden hashes fails in that case. `RENDERER_REVISION`
 //! rises only if the same fields have to give another hash, and `revisions` must then go on to support the earlier form.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crds::{TaskStoreClusterSpec, quantity};
 use serde_json::{Value, json};
@@ -44,10 +44,22 @@ const WITH_A_NEW_POD: &[&str] = &[
     "/backup/destination/volumeClaim",
 ];
 
-/// Whether the API server may refuse a pod of this spec although its schema lets the spec pass: it differs from the pod
-/// of a spec without any field.
-pub fn may_be_refused(spec: &TaskStoreClusterSpec) -> bool {
-    hash(spec) != hash(&TaskStoreClusterSpec::default())
+/// Returns the fields by which the pods of two specs differ, images included, like `spec.resources`.
+pub fn changed(before: &TaskStoreClusterSpec, spec: &TaskStoreClusterSpec) -> BTreeSet<String> {
+    let [before, now] = [before, spec].map(|spec| {
+        let mut fields = inputs(spec);
+        fields.insert("/image".into(), json!(spec.image));
+        fields.insert("/template".into(), json!(spec.template));
+        fields
+    });
+    let fields = before.keys().chain(now.keys());
+    let fields = fields.filter(|field| before.get(*field) != now.get(*field));
+    let named = fields.map(|field| match field.as_str() {
+        "logBytes" => "spec.storage.logBudget".into(),
+        "azureIdentity" => "spec.backup.destination".into(),
+        pointer => format!("spec{}", pointer.replace('/', ".")),
+    });
+    named.collect()
 }
 
 pub(super) fn hash(spec: &TaskStoreClusterSpec) -> String {

@@ -29,6 +29,8 @@ const CORE: &str = "/api/v1/namespaces/shop";
 const NOBODY: &str = "127.74.9.9";
 /// A priority class that does not exist.
 const WRONG_CLASS: &str = "hihg";
+/// An image that an admission policy forbids.
+const WRONG_IMAGE: &str = "elsewhere.example/taskstore:2";
 
 #[derive(Clone, Default)]
 struct Server {
@@ -61,6 +63,9 @@ async fn answer(
     };
     let mut objects = server.objects.lock().unwrap();
     let known = objects.get(&path).cloned();
+    if path.contains("/pods") && sent["spec"].to_string().contains(WRONG_IMAGE) {
+        return failed(403, "Forbidden", "a policy allows only our own registry");
+    }
     match (&method, known) {
         (&Method::GET, known) => {
             if path.contains("/secrets/") {
@@ -263,6 +268,22 @@ impl Server {
             .retain(|path, _| !is_lost(path));
     }
 
+    /// Sets a field of the spec, which makes it the next generation.
+    fn set(&self, field: &str, value: Value) {
+        self.edit(|cluster| {
+            cluster["spec"][field] = value;
+            let generation = &mut cluster["metadata"]["generation"];
+            *generation = json!(generation.as_i64().unwrap() + 1);
+        });
+    }
+
+    /// Returns why the spec is refused, if it is.
+    fn refusal(&self) -> Option<String> {
+        let conditions = self.cluster().status.unwrap().conditions;
+        let said = get(&conditions, ConditionType::Progressing).unwrap();
+        (said.reason == "InvalidSpec").then(|| said.message.clone())
+    }
+
     /// Runs passes until they change nothing more.
     async fn settle(&self, operator: &Arc<Context>) {
         for _ in 0..50 {
@@ -383,6 +404,30 @@ async fn a_spec_that_is_refused_waits_and_a_lost_pod_comes_back_as_it_was() {
         spec.scheduling.priority_class_name.as_deref(),
         Some(WRONG_CLASS)
     );
+}
+
+#[tokio::test]
+async fn an_image_that_a_policy_forbids_is_named_and_a_lost_pod_comes_back_with_the_last_one() {
+    let app = |image| json!({"spec": {"containers": [{"name": "app", "image": image}]}});
+    for (field, good, wrong) in [
+        ("image", Value::Null, json!(WRONG_IMAGE)),
+        ("template", app("app:1"), app(WRONG_IMAGE)),
+    ] {
+        let server = Server::with_store();
+        let operator = server.operator().await;
+        server.set(field, good);
+        // The pods are made again, so that they are those of the good spec.
+        server.delete(|path| path.contains("/pods/"));
+        server.settle(&operator).await;
+        let all = server.names();
+        server.set(field, wrong);
+        server.delete(|path| path.ends_with("/pods/demo-1-2"));
+        server.settle(&operator).await;
+        assert_eq!(server.names(), all, "{field}");
+        let said = server.refusal().expect(field);
+        let words = format!("spec.{field}: a policy allows only our own registry; until");
+        assert!(said.starts_with(&words), "{said}");
+    }
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! A request that a quota refuses forever must not hold up other work.
 
-use operator::actions::{Action, PodAction, VolumeAction};
+use crds::backup::BackupPhase;
+use operator::actions::{Action, Cost, PodAction, VolumeAction};
 use operator::world::{PodPhase, Start};
 
 use crate::world::trouble::Effects;
@@ -47,4 +48,33 @@ fn members_are_healed_while_a_quota_refuses_the_volume_of_a_new_one() {
     world.pod_mut(m(3)).phase = PodPhase::Ended;
     run(&mut world, full);
     assert!(world.serves(m(3)) && world.raft.leader.is_some());
+}
+
+/// A policy may come after the dry run, or be about updates alone.
+#[test]
+fn backups_are_made_while_a_policy_refuses_another_image() {
+    let mut world = World::at_rest(3);
+    world.back_up(|_| {});
+    world.run();
+    let refused = &mut Effects::forbidding(&Action::Pod(PodAction::SetImage {
+        pod: world.pod_mut(m(2)).seen(),
+        image: "taskstore:2".into(),
+        replaces: None,
+        cost: Cost::Nothing,
+    }));
+    let mut run = |world: &mut World| {
+        for _ in 0..30 {
+            world.turn();
+            let now = world.look().expect("there is a cluster");
+            world.troubled_pass(now, refused);
+        }
+    };
+    world.edit(|cluster| cluster.spec.image = Some("taskstore:2".into()));
+    run(&mut world);
+    world.create_backup("by-hand");
+    run(&mut world);
+    let mut pods = world.objects.pods.values();
+    assert!(pods.all(|pod| pod.image == "taskstore:1"));
+    let backup = &world.objects.backups.objects["by-hand"];
+    assert_eq!(backup.status.phase, BackupPhase::Completed);
 }

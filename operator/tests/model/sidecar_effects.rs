@@ -206,6 +206,7 @@ async fn what_the_schema_lets_pass_in_a_plain_spec_is_proven_as_well() {
     plain.spec = TaskStoreClusterSpec::default();
     let mut wishful = plain.clone();
     wishful.spec.scheduling.priority_class_name = Some("hgih".into());
+    wishful.metadata.generation = Some(2);
     for (mut cluster, proofs) in [(plain, 0), (wishful, 1)] {
         let writes = pass(&server, &context, &mut cluster).await;
         let dry_runs = writes.iter().filter(|what| what.contains("dryRun"));
