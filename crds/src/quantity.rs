@@ -15,7 +15,7 @@ const DIGITS_MAX: usize = 20;
 
 /// Returns a quantity in billionths, rounded away from zero, as the API server does. Returns none if the text is not
 /// a quantity.
-fn nano(text: &str) -> Option<i128> {
+pub fn nano(text: &str) -> Option<i128> {
     let split = text
         .find(|c: char| !(c.is_ascii_digit() || matches!(c, '.' | '+' | '-')))
         .unwrap_or(text.len());

@@ -1,21 +1,20 @@
 //! Checks the pod of a new spec with a server-side dry run, before anything is changed. So a pod that the API
-//! server, an admission policy or the namespace's security standard refuses never replaces a running one.
+//! server, an admission policy or the namespace's security standard refuses never replaces a running one. Nor does a pod
+//! for which a quota leaves no room.
 
 use crds::conditions::get;
 use crds::names;
 use crds::{ConditionType, Reason, TaskStoreCluster, TaskStoreClusterSpec, Violation};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::PostParams;
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt};
 
+use crate::clients::objects::listed;
 use crate::error::{Error, kubernetes, reason};
+use crate::observe::objects as seen;
 use crate::resources::pod::Identity;
-use crate::resources::{self, blame, inputs};
-use crate::world::{Start, cluster_name, namespace, uid};
-
-/// Part of the message when a quota is full. This refusal is ignored, because the real pod replaces a running
-/// one, which the dry run cannot know.
-const FULL_QUOTA: &str = "exceeded quota";
+use crate::resources::{self, blame, inputs, quota};
+use crate::world::{Life, Pod as SeenPod, PodPhase, Start, cluster_name, identity, uid};
 
 /// Whether the spec is still to be checked. That happens once: not again after this process has proven it, or after
 /// status shows that it was taken up. Nothing is sent while the cluster is paused.
@@ -45,45 +44,83 @@ pub async fn refused(
     }
     // A refusal need not repeat the value that it is about.
     let suspects = match (kept, &cluster.spec.template) {
-        (Some(_), _) => Vec::from_iter(changed).join(", "),
+        (Some(_), _) => Vec::from_iter(changed.clone()).join(", "),
         (None, Some(_)) => "spec.template".into(),
         (None, None) => "spec".into(),
     };
-    let violation = |field: Option<String>, message: String| Violation {
-        field: field.unwrap_or(suspects).into(),
-        message: message.into(),
+    let violation = |field: String, message: String| {
+        let (field, message) = (field.into(), message.into());
+        Ok(Some(Violation { field, message }))
     };
-    let pods: Api<Pod> = Api::namespaced(client.clone(), namespace(cluster));
+    let pod = nobody(cluster, default_image);
+    match dry_run(client, &pod).await? {
+        Ok(made) if cluster.spec.template.is_some() && !has_sidecar(&made) => {
+            let words = "this Kubernetes knows no sidecar containers: it must be 1.29 or later";
+            return violation("spec.template".into(), words.into());
+        }
+        // A full quota says nothing yet, because the real pod replaces a running one.
+        Err(words) if !words.contains(quota::EXCEEDED) => {
+            let advice = resources::pod::advice(cluster, &words);
+            let field = blame::field(cluster, &words).unwrap_or(suspects);
+            return violation(field, format!("{words}{advice}"));
+        }
+        Ok(_) | Err(_) => {}
+    }
+    let mut sizes = ["spec.resources", "spec.template"].into_iter();
+    if let Some(field) = sizes.find(|field| changed.contains(*field))
+        && identity(cluster).is_some_and(|identity| identity.initialized)
+        && let Some(words) = without_room(client, cluster, &pod).await?
+    {
+        let words = format!("the new pods do not fit, even in place of the old ones: {words}");
+        return violation(field.into(), words);
+    }
+    Ok(None)
+}
+
+/// Returns the refusal of a quota that has no room for the members with such a pod.
+async fn without_room(
+    client: &Client,
+    cluster: &TaskStoreCluster,
+    pod: &Pod,
+) -> Result<Option<String>, Error> {
+    // A limit on the size of pods may refuse the pod for all members. Then at least the first member must fit.
+    for count in [usize::try_from(cluster.spec.replicas).unwrap_or(1), 1] {
+        let Err(words) = dry_run(client, &quota::times(pod.clone(), count)).await? else {
+            break;
+        };
+        if words.contains(quota::EXCEEDED) {
+            let pods = listed::<Pod>(client, cluster).await;
+            let mut pods = pods.map_err(kubernetes("pods listed"))?;
+            let counts = |pod: SeenPod| pod.life == Life::Present && pod.phase != PodPhase::Ended;
+            pods.retain(|pod| seen::pod(pod, "").is_some_and(counts));
+            pods.truncate(count);
+            return Ok(quota::is_too_much(&words, &pods).then_some(words));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the pod that the API server would make, or its reason against it.
+async fn dry_run(client: &Client, pod: &Pod) -> Result<Result<Pod, String>, Error> {
+    let pods: Api<Pod> = Api::namespaced(client.clone(), &pod.namespace().unwrap_or_default());
     let how = PostParams {
         dry_run: true,
         ..PostParams::default()
     };
-    let made = pods.create(&how, &nobody(cluster, default_image)).await;
-    match made {
-        Ok(made) => Ok(without_sidecars(&made)
-            .filter(|_| cluster.spec.template.is_some())
-            .map(|words| violation(None, words))),
-        Err(kube::Error::Api(answer))
-            if matches!(answer.code, 400 | 403 | 422) && !answer.message.contains(FULL_QUOTA) =>
-        {
-            let words = reason(&answer.message);
-            let advice = resources::pod::advice(cluster, words);
-            let field = blame::field(cluster, words);
-            Ok(Some(violation(field, format!("{words}{advice}"))))
+    match pods.create(&how, pod).await {
+        Err(kube::Error::Api(answer)) if matches!(answer.code, 400 | 403 | 422) => {
+            Ok(Err(reason(&answer.message).to_owned()))
         }
-        Err(kube::Error::Api(answer)) if answer.code == 403 => Ok(None),
-        Err(error) => Err(kubernetes("template proven")(error)),
+        made => made.map(Ok).map_err(kubernetes("template proven")),
     }
 }
 
-/// Returns an error text if the API server knows no sidecars. An older one drops the member's
-/// `restartPolicy`, and the app would then wait for the member to end.
-fn without_sidecars(made: &Pod) -> Option<String> {
+/// Whether the member is a sidecar. An older API server drops the member's `restartPolicy`, and the app would then wait
+/// for the member to end.
+fn has_sidecar(made: &Pod) -> bool {
     let spec = made.spec.as_ref();
     let member = spec.and_then(resources::pod::member_container);
-    let is_known = member.is_some_and(resources::sidecar::is_sidecar);
-    let words = "this Kubernetes knows no sidecar containers: it must be 1.29 or later";
-    (!is_known).then(|| words.to_owned())
+    member.is_some_and(resources::sidecar::is_sidecar)
 }
 
 /// Renders the pod of a member that can never exist.

@@ -11,6 +11,7 @@ pub mod inputs;
 mod mounts;
 pub mod placement;
 pub mod pod;
+pub mod quota;
 pub mod restore;
 pub mod revisions;
 pub mod secret;

@@ -39,6 +39,16 @@ struct Server {
     secrets_read: Arc<Mutex<Vec<String>>>,
     /// Whether somebody deletes all Secrets at the moment when a ConfigMap is created.
     loses_secrets: Arc<AtomicBool>,
+    /// How many Gi of memory all pods together may request.
+    quota: Arc<Mutex<Option<u64>>>,
+}
+
+/// Returns how many Gi of memory a pod requests.
+fn memory(pod: &Value) -> u64 {
+    let containers = pod["spec"]["containers"].as_array().into_iter().flatten();
+    let asked = containers.filter_map(|it| it["resources"]["requests"]["memory"].as_str());
+    let asked = asked.filter_map(|amount| amount.strip_suffix("Gi")?.parse::<u64>().ok());
+    asked.sum()
 }
 
 fn failed(code: u16, reason: &str, message: &str) -> (StatusCode, Json<Value>) {
@@ -65,6 +75,22 @@ async fn answer(
     let known = objects.get(&path).cloned();
     if path.contains("/pods") && sent["spec"].to_string().contains(WRONG_IMAGE) {
         return failed(403, "Forbidden", "a policy allows only our own registry");
+    }
+    let pods = objects.iter().filter(|(path, _)| path.contains("/pods/"));
+    let pods: Vec<&Value> = pods.map(|(_, pod)| pod).collect();
+    if path.ends_with("/pods") {
+        if method == Method::GET {
+            return (StatusCode::OK, Json(json!({"metadata": {}, "items": pods})));
+        }
+        let (asked, used) = (memory(&sent), pods.into_iter().map(memory).sum::<u64>());
+        let quota = *server.quota.lock().unwrap();
+        if let Some(quota) = quota.filter(|quota| used + asked > *quota) {
+            let words = format!(
+                "pods \"demo-0-0\" is forbidden: exceeded quota: team, requested: requests.memory={asked}Gi, \
+                 used: requests.memory={used}Gi, limited: requests.memory={quota}Gi"
+            );
+            return failed(403, "Forbidden", &words);
+        }
     }
     match (&method, known) {
         (&Method::GET, known) => {
@@ -427,6 +453,37 @@ async fn an_image_that_a_policy_forbids_is_named_and_a_lost_pod_comes_back_with_
         let said = server.refusal().expect(field);
         let words = format!("spec.{field}: a policy allows only our own registry; until");
         assert!(said.starts_with(&words), "{said}");
+    }
+}
+
+#[tokio::test]
+async fn resources_are_taken_up_only_if_the_quota_has_room_for_all_members() {
+    let asking = |memory: u64| json!({"requests": {"memory": format!("{memory}Gi")}});
+    // With 5Gi, two members would get their new pods and the third would not.
+    for (quota, raised, fits) in [(4, 3, false), (5, 2, false), (6, 2, true)] {
+        let server = Server::with_store();
+        let operator = server.operator().await;
+        server.set("resources", asking(1));
+        server.delete(|path| path.contains("/pods/"));
+        server.settle(&operator).await;
+        *server.quota.lock().unwrap() = Some(quota);
+        server.set("resources", asking(raised));
+        server.settle(&operator).await;
+        let said = server.refusal();
+        assert_eq!(said.is_none(), fits, "{quota}: {said:?}");
+        assert!(said.is_none_or(
+            |said| said.starts_with("spec.resources: ") && said.contains("quota: team")
+        ));
+
+        let lost = format!("{CORE}/pods/demo-1-2");
+        server.delete(|path| path == lost);
+        server.settle(&operator).await;
+        let expected = if fits { raised } else { 1 };
+        assert_eq!(memory(&server.get(&lost)), expected, "{quota}");
+
+        *server.quota.lock().unwrap() = Some(3 * raised);
+        server.settle(&operator).await;
+        assert_eq!(server.refusal(), None, "the quota was raised");
     }
 }
 

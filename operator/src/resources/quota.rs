@@ -1,0 +1,114 @@
+//! Finds out whether new pods fit into a quota in place of the running ones.
+//!
+//! The operator may not read quotas, but a refusal tells their numbers. So a dry run asks for the room of all members
+//! in one pod, and what the running pods will give back is taken off the answer.
+
+use crds::quantity::nano;
+use k8s_openapi::api::core::v1::{Container, Pod};
+
+use super::sidecar::is_sidecar;
+
+/// Part of the message when a quota is full.
+pub const EXCEEDED: &str = "exceeded quota";
+
+/// Returns a pod that takes as much of a quota as `count` of this one.
+pub fn times(mut pod: Pod, count: usize) -> Pod {
+    let running: Vec<Container> = running(&pod).cloned().collect();
+    let copies = (1..count).flat_map(|_| running.clone()).enumerate();
+    let copies = copies.map(|(number, container)| Container {
+        name: format!("taskstore-copy-{number}"),
+        ports: None,
+        restart_policy: None,
+        ..container
+    });
+    pod.spec.get_or_insert_default().containers.extend(copies);
+    pod
+}
+
+/// Whether what a quota has refused is too much even after these pods are gone. The refusal reads like `exceeded quota:
+/// team, requested: requests.memory=9Gi, used: requests.memory=3Gi, limited: requests.memory=4Gi`.
+pub fn is_too_much(refusal: &str, replaced: &[Pod]) -> bool {
+    let amounts = |title: &str| {
+        let mut parts = refusal.split(", ");
+        let list = parts.find_map(|part| part.strip_prefix(title));
+        let list = list.unwrap_or_default().split(',');
+        list.filter_map(|one| one.split_once('='))
+    };
+    let amount = |title, resource| nano(amounts(title).find(|(name, _)| *name == resource)?.1);
+    let exceeds = |resource| {
+        let freed: i128 = replaced.iter().map(|pod| taken(pod, resource)).sum();
+        let more = amount("requested: ", resource)? - freed;
+        Some(more > 0 && amount("used: ", resource)? + more > amount("limited: ", resource)?)
+    };
+    // The number of pods stays the same.
+    let mut resources = amounts("requested: ").filter(|(name, _)| !name.ends_with("pods"));
+    resources.any(|(resource, _)| exceeds(resource) == Some(true))
+}
+
+/// Returns how much a pod takes of a quota's resource, like `limits.cpu`, in billionths.
+fn taken(pod: &Pod, resource: &str) -> i128 {
+    let of = |container: &Container| {
+        let asked = container.resources.as_ref()?;
+        let (amounts, name) = match resource.strip_prefix("limits.") {
+            Some(name) => (&asked.limits, name),
+            None => (&asked.requests, resource.trim_start_matches("requests.")),
+        };
+        nano(&amounts.as_ref()?.get(name)?.0)
+    };
+    // An init container that ends runs before the others, so only the larger need counts.
+    let together = running(pod).filter_map(of).sum();
+    init(pod).filter_map(of).fold(together, i128::max)
+}
+
+/// Returns the containers that run as long as their pod.
+fn running(pod: &Pod) -> impl Iterator<Item = &Container> {
+    let plain = pod.spec.iter().flat_map(|spec| &spec.containers);
+    plain.chain(init(pod).filter(|container| is_sidecar(container)))
+}
+
+fn init(pod: &Pod) -> impl Iterator<Item = &Container> {
+    let lists = pod.spec.iter().flat_map(|spec| &spec.init_containers);
+    lists.flatten()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::fixtures::{cluster, pod};
+
+    #[test]
+    fn a_refusal_counts_only_for_what_the_running_pods_do_not_give_back() {
+        let resources = json!({"requests": {"cpu": "500m"}, "limits": {"memory": "1Gi"}});
+        let app =
+            json!({"name": "app", "image": "app:1", "resources": {"requests": {"cpu": "100m"}}});
+        let spec = json!({"resources": resources, "template": {"spec": {"containers": [app]}}});
+        let one = pod(&cluster(spec));
+        assert_eq!(taken(&times(one.clone(), 3), "cpu"), nano("1800m").unwrap());
+        let running = vec![one; 3];
+        for (requested, used, limited, is_refused) in [
+            (
+                "requests.cpu=2",
+                "requests.cpu=1800m",
+                "requests.cpu=2",
+                false,
+            ),
+            ("cpu=2100m", "cpu=1800m", "cpu=2", true),
+            ("count/pods=1", "count/pods=3", "count/pods=3", false),
+            // Somebody has lowered the quota, and the spec asks for less than before.
+            ("cpu=1500m", "cpu=1800m", "cpu=1", false),
+            (
+                "limits.memory=6Gi,pods=1",
+                "limits.memory=3Gi,pods=3",
+                "limits.memory=5Gi,pods=3",
+                true,
+            ),
+        ] {
+            let words = format!(
+                "exceeded quota: team, requested: {requested}, used: {used}, limited: {limited}"
+            );
+            assert_eq!(is_too_much(&words, &running), is_refused, "{words}");
+        }
+    }
+}
