@@ -170,6 +170,9 @@ async fn followed(
         refused.extend(proof::refused(&ctx.client, cluster, kept.as_ref(), image).await?);
     }
     if !refused.is_empty() {
+        // A pause counts whatever else the spec says.
+        let paused = cluster.spec.paused;
+        let kept = kept.map(|kept| TaskStoreClusterSpec { paused, ..kept });
         return Ok((kept, refused));
     }
     let generation = cluster.metadata.generation;

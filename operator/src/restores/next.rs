@@ -110,11 +110,15 @@ fn in_place(restore: &TaskStoreRestore, found: &Found, now: Timestamp, next: &mu
     }
     // No watch reports the deletion of this cluster, so it is polled.
     next.looks_again = true;
-    // The passes of a paused or invalid cluster do not update this restore, so the reason for the wait is
-    // reported here.
+    // The passes of a cluster that is not observed do not update this restore, so the reason for the wait is reported
+    // here. With a refused spec they go on if an earlier spec was kept, and then Quorate tells of the members.
     let status = cluster.status.clone().unwrap_or_default();
-    let progress = get(&status.conditions, ConditionType::Progressing);
-    let is_invalid = progress.is_some_and(|said| said.reason == Reason::InvalidSpec.as_str());
+    let is_refused = |kind| {
+        let said = get(&status.conditions, kind);
+        said.map(|said| said.reason == Reason::InvalidSpec.as_str())
+    };
+    let is_invalid = is_refused(ConditionType::Progressing) == Some(true)
+        && is_refused(ConditionType::Quorate) != Some(false);
     let field = match (cluster.spec.paused, is_invalid) {
         (true, _) => "spec.paused of the cluster is taken back",
         (false, true) => "the spec of the cluster is put right",

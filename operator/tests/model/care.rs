@@ -488,6 +488,19 @@ async fn resources_are_taken_up_only_if_the_quota_has_room_for_all_members() {
 }
 
 #[tokio::test]
+async fn a_pause_counts_in_a_spec_that_breaks_a_rule() {
+    let server = Server::with_store();
+    let operator = server.operator().await;
+    server.settle(&operator).await;
+    server.set("replicas", json!(4));
+    server.set("paused", json!(true));
+    let lost = format!("{CORE}/pods/demo-1-2");
+    server.delete(|path| path == lost);
+    server.settle(&operator).await;
+    assert_eq!(server.get(&lost), Value::Null);
+}
+
+#[tokio::test]
 async fn the_published_ca_goes_with_its_cluster_and_a_copy_elsewhere_stays() {
     let server = Server::with_store();
     let operator = server.operator().await;

@@ -455,3 +455,37 @@ fn a_restore_that_is_applied_again_on_the_way_goes_on_with_the_cluster() {
     let order = objects::restore(Some(&restore), &cluster);
     assert!(matches!(order, Restore::Ordered(_)), "{order:?}");
 }
+
+#[test]
+fn a_restore_in_place_is_left_to_a_cluster_that_follows_its_last_good_spec() {
+    let mut order = from_bucket();
+    let cluster =
+        json!({"name": "demo", "inPlace": {"identity": {"clusterId": "c", "incarnation": 1}}});
+    order.spec.cluster = serde_json::from_value(cluster).unwrap();
+    let world = crate::world::World::at_rest(3);
+    let (mut cluster, mut observed) = world.look().unwrap();
+    observed.refused_spec = vec![crds::Violation {
+        field: "spec.image".into(),
+        message: "it is forbidden".into(),
+    }];
+    let plan = operator::jobs::plan(&cluster, &observed, now());
+    cluster.status = Some(operator::status::next(
+        &cluster,
+        &observed,
+        &plan,
+        None,
+        now(),
+    ));
+    assert_eq!(words(&ask(&order, Some(cluster.clone()), None)), "Pending ");
+
+    // Without a kept spec, no pass of the cluster writes to the restore.
+    cluster.status = Some(operator::status::invalid(
+        &cluster,
+        &observed.refused_spec,
+        now(),
+    ));
+    assert_eq!(
+        words(&ask(&order, Some(cluster), None)),
+        "Pending waits until the spec of the cluster is put right"
+    );
+}
