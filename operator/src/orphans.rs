@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crds::names::{annotation, ca_config_map};
+use crds::names::ca_config_map;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{DeleteParams, Preconditions};
@@ -13,23 +13,17 @@ use crate::error::{Error, kubernetes};
 use crate::jobs::backups::scope::{GRACE, failed};
 use crate::observe::backups::backup;
 use crate::observe::{Caches, ClusterRef};
-use crate::resources::secret::published_for;
+use crate::resources::secret::is_published_for;
 use crate::world::Key;
 
 /// Deletes the ConfigMap with the CA of a missing cluster. It has no owner, so garbage collection does not. Copies
 /// that users have made in other namespaces stay.
-pub async fn delete_ca(
-    client: &Client,
-    caches: &Caches,
-    (namespace, cluster): &Key,
-) -> Result<(), Error> {
+pub async fn delete_ca(client: &Client, caches: &Caches, key: &Key) -> Result<(), Error> {
+    let (namespace, cluster) = key;
     let (doing, name) = ("CA deleted", ca_config_map(cluster));
     let gone = ClusterRef::new(cluster).within(namespace);
-    let found = caches.config_maps.read(&gone, &name).filter(|found| {
-        let of = found.annotations().get(annotation::CA_OF);
-        of == Some(&published_for(namespace, cluster))
-    });
-    let Some(found) = found else {
+    let found = caches.config_maps.read(&gone, &name);
+    let Some(found) = found.filter(|found| is_published_for(&found.metadata, key)) else {
         return Ok(());
     };
     let how = DeleteParams::default().preconditions(Preconditions {

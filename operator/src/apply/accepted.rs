@@ -18,7 +18,7 @@ pub async fn keep(scope: &Scope<'_>) -> Result<(), Error> {
     match read(&scope.ctx.client, scope.cluster).await? {
         None => create(scope, doing, &wanted).await,
         Some(found) if entry(&found, SPEC) == entry(&wanted, SPEC) => Ok(()),
-        Some(found) => replace(scope, doing, found.metadata.resource_version, wanted).await,
+        Some(found) => replace(scope, doing, &found.metadata, wanted).await,
     }
 }
 

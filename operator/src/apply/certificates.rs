@@ -4,7 +4,7 @@
 use crds::names::{self, annotation, label};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use kube::ResourceExt;
 use tracing::warn;
 
 use super::scope::Scope;
@@ -196,17 +196,15 @@ async fn publish(scope: &Scope<'_>, held: &Authorities) -> Result<(), Error> {
     };
     let owner = scope.owner(&found)?;
     // An earlier version of the operator made it without the annotation.
-    let of = |meta: &ObjectMeta| meta.annotations.as_ref()?.get(annotation::CA_OF).cloned();
-    let (found_of, wanted_of) = (of(&found.metadata), of(&wanted.metadata));
-    let is_copy = found_of.is_some() && found_of != wanted_of;
+    let is_marked = secret::is_published_for(&found.metadata, &scope.key());
+    let is_copy = !is_marked && found.annotations().contains_key(annotation::CA_OF);
     if owner == Owner::Nobody && (is_copy || !scope.is_labelled(&found.metadata)) {
         let kind = "ConfigMap".to_owned();
         return Err(Error::NameTaken { kind, name });
     }
-    if found.data != wanted.data || owner == Owner::Ours || found_of != wanted_of {
+    if found.data != wanted.data || owner == Owner::Ours || !is_marked {
         recheck_authority(scope, held).await?;
-        let version = found.metadata.resource_version;
-        replace(scope, "CA published", version, wanted).await?;
+        replace(scope, "CA published", &found.metadata, wanted).await?;
     }
     Ok(())
 }
@@ -300,6 +298,5 @@ async fn write(scope: &Scope<'_>, found: Option<&Secret>, wanted: Secret) -> Res
             name: wanted.metadata.name.unwrap_or_default(),
         });
     }
-    let version = found.metadata.resource_version.clone();
-    replace(scope, "secret replaced", version, wanted).await
+    replace(scope, "secret replaced", &found.metadata, wanted).await
 }

@@ -4,6 +4,7 @@ use crds::{TaskStoreCluster, names};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service, ServiceAccount};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::ResourceExt;
+use kube::api::ObjectMeta;
 use serde_json::json;
 
 use super::scope::Scope;
@@ -71,8 +72,11 @@ pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result<(), Error> 
         } => {
             // The whole budget is replaced, because a patch would keep a user's `maxUnavailable` or an extra label in
             // the selector.
-            let (version, budget) = (Some(version.clone()), budget(*min_available));
-            replace(scope, "budget set", version, budget).await
+            let seen = ObjectMeta {
+                resource_version: Some(version.clone()),
+                ..ObjectMeta::default()
+            };
+            replace(scope, "budget set", &seen, budget(*min_available)).await
         }
         ObjectAction::DeleteBudget { uid } => {
             let name = names::disruption_budget(scope.name());

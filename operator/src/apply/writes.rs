@@ -1,12 +1,19 @@
 //! Creates, changes and deletes objects of any kind. A change is refused if its object has moved since.
 
+use std::collections::BTreeMap;
+
+use crds::template::TemplateMetadata;
 use kube::ResourceExt;
-use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
+use kube::api::{DeleteParams, ObjectMeta, Patch, PatchParams, PostParams, Preconditions};
 use serde_json::{Value, json};
 
 use super::scope::Scope;
 use crate::clients::objects::Namespaced;
 use crate::error::{Error, kubernetes, outdated};
+use crate::resources::add_metadata;
+
+/// Start of the keys of our own labels and annotations.
+const OURS: &str = "taskstore.dev/";
 
 /// Creates an object. Succeeds as well if the object already exists and belongs to this cluster.
 pub async fn create<K: Namespaced>(
@@ -27,14 +34,23 @@ pub async fn create<K: Namespaced>(
     }
 }
 
-/// Replaces exactly this version of an object.
+/// Replaces exactly the version of an object that was found. Labels and annotations of others stay.
 pub async fn replace<K: Namespaced>(
     scope: &Scope<'_>,
     doing: &'static str,
-    version: Option<String>,
+    found: &ObjectMeta,
     mut object: K,
 ) -> Result<(), Error> {
-    object.meta_mut().resource_version = version;
+    let of_others = |texts: &Option<BTreeMap<String, String>>| {
+        let texts = texts.clone().into_iter().flatten();
+        texts.filter(|(key, _)| !key.starts_with(OURS)).collect()
+    };
+    let others = TemplateMetadata {
+        labels: of_others(&found.labels),
+        annotations: of_others(&found.annotations),
+    };
+    add_metadata(object.meta_mut(), &others);
+    object.meta_mut().resource_version = found.resource_version.clone();
     let (api, name) = (scope.api::<K>(), object.name_any());
     let replaced = api.replace(&name, &PostParams::default(), &object).await;
     replaced.map(drop).map_err(outdated(doing))

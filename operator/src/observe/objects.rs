@@ -17,10 +17,11 @@ use serde_json::json;
 
 use super::app::{app, is_beside, is_member_ready, status_of, waits_for};
 use crate::authorities::fingerprints;
-use crate::resources::{self, secret::CA_CERTIFICATE};
+use crate::resources;
+use crate::resources::secret::{CA_CERTIFICATE, is_published_for};
 use crate::world::{
     Access, Budget, Drift, Life, Object, Owner, Pod, PodPhase, Restore, RestoreOrder, Start,
-    Trouble, Volume, VolumeState, uid,
+    Trouble, Volume, VolumeState, key, uid,
 };
 
 const ZONE_LABELS: [&str; 2] = [
@@ -100,9 +101,8 @@ pub fn service(
 /// Returns the SHA-256 of each CA in the ConfigMap for clients. Empty if the ConfigMap was made for another cluster
 /// or has an owner.
 pub fn published(found: &core::ConfigMap, cluster: &TaskStoreCluster) -> Vec<String> {
-    let wanted = resources::secret::ca_config_map(cluster, "");
-    let is_ours = found.metadata.annotations == wanted.metadata.annotations
-        && found.metadata.owner_references.is_none();
+    let is_ours = is_published_for(&found.metadata, &key(cluster))
+        && owner(&found.metadata, uid(cluster)) == Owner::Nobody;
     let data = found.data.as_ref().filter(|_| is_ours);
     let bundle = data.and_then(|data| data.get(CA_CERTIFICATE));
     bundle.map_or_else(Vec::new, |bundle| fingerprints(bundle))

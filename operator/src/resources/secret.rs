@@ -4,11 +4,12 @@ use crds::names::{self, annotation, label};
 use crds::{MemberId, TaskStoreCluster};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::{metadata, owner_of_data, texts};
 use crate::authorities::{Authorities, Other};
 use crate::certificates::Pair;
-use crate::world::{cluster_name, namespace};
+use crate::world::{Key, cluster_name, key};
 
 pub const CA_CERTIFICATE: &str = "ca.crt";
 /// Entries with the CA and its key.
@@ -113,7 +114,7 @@ impl Leaf {
 pub fn ca_config_map(cluster: &TaskStoreCluster, ca_pem: &str) -> ConfigMap {
     let mut metadata = metadata(cluster, names::ca_config_map(cluster_name(cluster)));
     metadata.owner_references = None;
-    let of = published_for(namespace(cluster), cluster_name(cluster));
+    let of = published_for(&key(cluster));
     metadata.annotations = Some(texts([(annotation::CA_OF, &of)]));
     ConfigMap {
         metadata,
@@ -129,8 +130,13 @@ pub fn accepted_spec(cluster: &TaskStoreCluster) -> Secret {
     secret(cluster, name, "Opaque", &[(SPEC, &spec)])
 }
 
-/// Returns the value of [`annotation::CA_OF`] for a cluster.
-pub fn published_for(namespace: &str, cluster: &str) -> String {
+/// Whether a ConfigMap was published for this cluster, and is no copy of another cluster's.
+pub fn is_published_for(found: &ObjectMeta, cluster: &Key) -> bool {
+    let annotations = found.annotations.as_ref();
+    annotations.and_then(|all| all.get(annotation::CA_OF)) == Some(&published_for(cluster))
+}
+
+fn published_for((namespace, cluster): &Key) -> String {
     format!("{namespace}/{cluster}")
 }
 

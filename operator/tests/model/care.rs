@@ -501,6 +501,34 @@ async fn a_pause_counts_in_a_spec_that_breaks_a_rule() {
 }
 
 #[tokio::test]
+async fn what_users_note_on_the_published_ca_and_on_secrets_stays_and_costs_no_reading() {
+    let server = Server::with_store();
+    let operator = server.operator().await;
+    server.settle(&operator).await;
+    let paths = ["configmaps/demo-ca", "secrets/demo-client-tls"].map(|it| format!("{CORE}/{it}"));
+    let noted =
+        json!({"metadata": {"labels": {"team": "shop"}, "annotations": {"copy-to": "app"}}});
+    for path in &paths {
+        merge(
+            server.objects.lock().unwrap().get_mut(path).unwrap(),
+            noted.clone(),
+        );
+    }
+    server.secrets_read.lock().unwrap().clear();
+    server.settle(&operator).await;
+    assert_eq!(*server.secrets_read.lock().unwrap(), [""; 0]);
+
+    let before = paths.each_ref().map(|path| server.get(path));
+    server.set("tls", json!({"rotate": "now"}));
+    server.settle(&operator).await;
+    for (path, before) in paths.iter().zip(before) {
+        let after = server.get(path);
+        assert_ne!(after["data"], before["data"], "{path}");
+        assert!(resources::covers(&after, &noted), "{}", after["metadata"]);
+    }
+}
+
+#[tokio::test]
 async fn the_published_ca_goes_with_its_cluster_and_a_copy_elsewhere_stays() {
     let server = Server::with_store();
     let operator = server.operator().await;
