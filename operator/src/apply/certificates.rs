@@ -16,7 +16,7 @@ use crate::context::Held;
 use crate::error::Error;
 use crate::observe::objects::owner;
 use crate::resources::secret::{self, Leaf, entry};
-use crate::world::{Authority, Credentials, Owner, VolumeState, identity};
+use crate::world::{Authority, Credentials, Owner, Start, VolumeState, identity};
 
 /// The error when another operator is changing the CA.
 const AUTHORITY_MOVED: Error = Error::Stale {
@@ -182,6 +182,16 @@ async fn in_use(scope: &Scope<'_>) -> Result<Option<String>, Error> {
         let found = read(scope, &name).await?;
         let found = found.filter(|found| owner(&found.metadata, scope.uid()) != Owner::Other);
         bundles.extend(found.and_then(|found| entry(&found, secret::CA_CERTIFICATE)));
+    }
+    // Members that serve still have the certificates of deleted Secrets, and only the ConfigMap tells their CA. Without
+    // such members, it may be that of an earlier cluster of this name.
+    let mut pods = scope.observed.pods.values();
+    let is_served = pods.any(|pod| pod.start == Start::Serve && pod.cluster_id == scope.cluster_id);
+    if bundles.is_empty() && is_served {
+        let name = names::ca_config_map(scope.name());
+        let found = scope.get::<ConfigMap>("CA read", &name).await?;
+        let found = found.filter(|found| secret::is_published_for(&found.metadata, &scope.key()));
+        bundles.extend(found.and_then(|found| found.data?.remove(secret::CA_CERTIFICATE)));
     }
     let known = joined(&bundles);
     Ok(Some(known).filter(|known| !known.is_empty()))

@@ -406,6 +406,27 @@ async fn when_the_key_of_the_ca_is_lost_certificates_stay_until_all_trust_the_ne
 }
 
 #[tokio::test]
+async fn when_all_secrets_are_lost_the_published_ca_stays_trusted_while_members_use_it() {
+    for (do_members_run, trusted) in [(true, 2), (false, 1)] {
+        let server = Server::with_store();
+        server.settle(&server.operator().await).await;
+        let published = || {
+            let found = server.get(&format!("{CORE}/configmaps/demo-ca"));
+            operator::authorities::fingerprints(found["data"]["ca.crt"].as_str().unwrap())
+        };
+        let before = published();
+        server.delete(|path| {
+            path.contains("/secrets/") || !do_members_run && path.contains("/pods/")
+        });
+        server.settle(&server.operator().await).await;
+        assert_eq!(published().len(), trusted);
+        assert_eq!(published().contains(&before[0]), do_members_run);
+        let own = server.get(&format!("{CORE}/secrets/demo-1-1-tls"));
+        assert_eq!(certificates_in(&own["data"]["ca.crt"]), trusted);
+    }
+}
+
+#[tokio::test]
 async fn a_spec_that_is_refused_waits_and_a_lost_pod_comes_back_as_it_was() {
     let server = Server::with_store();
     server.settle(&server.operator().await).await;
