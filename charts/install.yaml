@@ -2422,6 +2422,10 @@ spec:
                     maximum: 9007199254740991
                     minimum: 0
                     type: integer
+                  restoreUid:
+                    description: In a RestoreInPlace, the UID of the TaskStoreRestore that has ordered it.
+                    maxLength: 36
+                    type: string
                   startedAt:
                     description: When the operation was first recorded; a new operator does not reset it.
                     format: date-time

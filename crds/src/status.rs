@@ -215,11 +215,25 @@ pub struct Operation {
     /// In a Recover or RecoverClaims, the member whose volume the new member takes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<MemberId>,
+    /// In a RestoreInPlace, the UID of the TaskStoreRestore that has ordered it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 36))]
+    pub restore_uid: Option<String>,
     /// When the operation was first recorded; a new operator does not reset it.
     pub started_at: Time,
     /// When the condition Progressing reports the operation as overdue. The operation still continues.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deadline: Option<Time>,
+}
+
+impl Operation {
+    /// Returns the UID of the TaskStoreRestore that has ordered this operation. Operators from before `restoreUid`
+    /// wrote it into the id, and one of their restores may be in flight.
+    pub fn ordered_by(&self) -> Option<&str> {
+        let earlier = || self.id.strip_prefix("restore-");
+        let uid = self.restore_uid.as_deref().or_else(earlier);
+        uid.filter(|_| self.kind == OperationKind::RestoreInPlace)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

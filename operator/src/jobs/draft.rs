@@ -227,6 +227,7 @@ impl Draft<'_> {
             step,
             members,
             replaces: None,
+            restore_uid: None,
             started_at: Time(self.now),
             deadline: self.now.checked_add(OPERATION_OVERDUE_AFTER).ok().map(Time),
         })

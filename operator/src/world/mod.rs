@@ -20,7 +20,7 @@ mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crds::status::{Identity, LogId};
+use crds::status::{Identity, LogId, Operation};
 use crds::{MemberId, TaskStoreCluster, Violation};
 
 pub use backups::{Backups, DrillPod, RefusedDrill};
@@ -147,9 +147,13 @@ impl Observed {
             return Some(order);
         }
         let operation = cluster.status.as_ref()?.operation.as_ref()?;
-        let mut orders = self.in_place.iter();
-        let ours = orders.find(|order| order.operation_id() == operation.id)?;
-        ours.order.as_ref()
+        self.order_of(operation)?.order.as_ref()
+    }
+
+    /// Returns the restore in place that an operation carries out, unless its object is deleted or has ended.
+    pub fn order_of(&self, operation: &Operation) -> Option<&InPlace> {
+        let uid = operation.ordered_by()?;
+        self.in_place.iter().find(|order| order.uid == uid)
     }
 
     /// Returns the number of pods with the voter label, by which the disruption budget selects its pods.

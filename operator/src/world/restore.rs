@@ -39,10 +39,3 @@ pub struct InPlace {
     pub order: Option<RestoreOrder>,
     pub status: TaskStoreRestoreStatus,
 }
-
-impl InPlace {
-    /// Returns the id of the operation that carries out this restore. Every operator computes the same id.
-    pub fn operation_id(&self) -> String {
-        format!("restore-{}", self.uid)
-    }
-}

@@ -205,3 +205,22 @@ fn a_store_that_serves_does_not_go_back_further_than_it_was_told_to() {
     assert!(words.contains("holds nothing later than"), "{words}");
     assert_eq!(voters(&world), [1, 2, 3].map(m));
 }
+
+#[test]
+fn an_operation_names_its_order_and_one_of_an_earlier_operator_goes_on() {
+    for is_earlier in [false, true] {
+        let mut world = going_back(3);
+        let mut status = world.cluster.clone().unwrap().status.unwrap();
+        let operation = status.operation.as_mut().expect("it has begun");
+        let (uid, new) = (world.restores[0].uid.clone(), operation.members[0]);
+        assert_eq!(operation.restore_uid.as_ref(), Some(&uid));
+        match is_earlier {
+            true => (operation.id, operation.restore_uid) = (format!("restore-{uid}"), None),
+            false => operation.id = "any".into(),
+        }
+        world.write_status(status);
+        world.run();
+        assert_eq!(phase(&world), RestorePhase::Completed);
+        assert!(voters(&world).contains(&new), "it was not begun anew");
+    }
+}

@@ -66,7 +66,7 @@ pub fn begin(draft: &mut Draft<'_>) {
         .max(draft.identity.incarnation);
     let members = vec![draft.next_member(above)];
     let operation = draft.begin(OperationKind::RestoreInPlace, Step::Fill, members);
-    operation.id = next.operation_id();
+    operation.restore_uid = Some(next.uid.clone());
 }
 
 /// Whether the order names an earlier incarnation of the cluster.

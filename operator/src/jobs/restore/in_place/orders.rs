@@ -18,8 +18,7 @@ pub fn ours<'a>(draft: &Draft<'a>) -> Option<(MemberId, Option<&'a InPlace>)> {
     if operation.kind != OperationKind::RestoreInPlace {
         return None;
     }
-    let mut orders = draft.observed.in_place.iter();
-    let order = orders.find(|order| order.operation_id() == operation.id);
+    let order = draft.observed.order_of(operation);
     Some((*operation.members.first()?, order))
 }
 
