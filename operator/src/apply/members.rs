@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crds::status::{Step, Survivor};
+use crds::status::Survivor;
 use crds::{MemberId, names};
 use futures::future::try_join_all;
 use taskstore_api::admin::Client;
@@ -18,6 +18,7 @@ use super::status::write_status;
 use crate::actions::MemberAction;
 use crate::clients::calls::within;
 use crate::error::Error;
+use crate::jobs::steps::{ChangeStep, Steps};
 use crate::world::{Guard, Report, Told, identity, short};
 
 /// Time limit of a call, which waits until its change is committed. After a timeout the next report shows the
@@ -154,7 +155,7 @@ async fn reserve(scope: &Scope<'_>, leader: MemberId, count: u32) -> Result<(), 
     let reserve = async |to: &mut Client| to.reserve_members(request).await;
     let reserved = ask(scope, leader, doing, reserve).await?;
     operation.members = reserved.member_ids.into_iter().map(MemberId).collect();
-    operation.step = Step::CreateMembers;
+    operation.step = ChangeStep::CreateMembers.stored();
     write_status(scope.ctx, scope.cluster, status).await
 }
 

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use crds::MemberId;
-use crds::status::{Operation, OperationKind, Step};
+use crds::status::{Operation, OperationKind};
 
 use super::draft::Draft;
+use super::steps::{ChangeStep, Steps};
 use super::waiting::Waiting;
 use crate::actions::MemberAction;
 use crate::world::{Leader, Life, VolumeState};
@@ -15,6 +16,7 @@ use crate::world::{Leader, Life, VolumeState};
 pub struct Change<'a> {
     pub leader: Leader<'a>,
     pub operation: &'a Operation,
+    pub step: Option<ChangeStep>,
     pub new: &'a [MemberId],
     pub old: &'a [MemberId],
 }
@@ -32,6 +34,7 @@ impl<'a> Change<'a> {
         Some(Self {
             leader,
             operation,
+            step: ChangeStep::of(operation),
             new,
             old,
         })
@@ -66,13 +69,7 @@ pub fn is_gone(draft: &Draft<'_>, member: MemberId) -> bool {
         && pod.is_none_or(|pod| pod.life == Life::Deleting)
 }
 
-/// Hands leadership over to one of the remaining voters, as a step of the operation.
-pub fn hand_over(draft: &mut Draft<'_>, leader: &Leader<'_>, remaining: &BTreeSet<MemberId>) {
-    draft.step(Step::HandOver);
-    transfer(draft, leader, remaining);
-}
-
-/// Hands leadership over to one of the remaining voters. The step of the operation in flight does not change.
+/// Hands leadership over to one of the remaining voters.
 pub fn transfer(draft: &mut Draft<'_>, leader: &Leader<'_>, remaining: &BTreeSet<MemberId>) {
     let from = leader.id;
     let Some(to) = successor(draft, leader, remaining) else {

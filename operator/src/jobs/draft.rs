@@ -1,11 +1,12 @@
 //! A plan, and the draft of one with the inputs that all phases read.
 
-use crds::status::{BackupStatus, Identity, MemberStatus, Operation, OperationKind, Step};
+use crds::status::{BackupStatus, Identity, MemberStatus, Operation, OperationKind};
 use crds::{MemberId, TaskStoreCluster, TaskStoreClusterStatus};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::reports::{Readiness, Rotating, Ruled};
+use super::steps::{ChangeStep, Steps};
 use super::waiting::Waiting;
 use super::wanted::Wanted;
 use crate::actions::{Action, CertificateAction, PodAction, PodEnd};
@@ -203,19 +204,19 @@ impl Draft<'_> {
             .is_some_and(|operation| operation.kind == kind)
     }
 
-    pub fn is_step(&self, step: Step) -> bool {
-        self.operation()
-            .is_some_and(|operation| operation.step == step)
+    pub fn is_step<S: Steps>(&self, step: S) -> bool {
+        self.operation().and_then(S::of) == Some(step)
     }
 
     /// Begins an operation. Its id is made of what differs between two of them, because member numbers are reserved under
     /// it: the spec, the configuration and the time.
-    pub fn begin(
+    pub fn begin<S: Steps>(
         &mut self,
         kind: OperationKind,
-        step: Step,
+        step: S,
         members: Vec<MemberId>,
     ) -> &mut Operation {
+        debug_assert!(S::KINDS.contains(&kind), "{kind:?} has other steps");
         let generation = self.cluster.metadata.generation.unwrap_or(0);
         let membership = self.plan.progress.membership.as_ref();
         let index = membership.map_or(0, |known| known.log_id.index);
@@ -224,7 +225,7 @@ impl Draft<'_> {
         self.plan.progress.operation.insert(Operation {
             id: id.to_lowercase(),
             kind,
-            step,
+            step: step.stored(),
             members,
             replaces: None,
             restore_uid: None,
@@ -235,14 +236,16 @@ impl Draft<'_> {
 
     /// Begins the replacement of this voter.
     pub fn replace(&mut self, victim: MemberId) {
-        let operation = self.begin(OperationKind::Replace, Step::Reserve, Vec::new());
+        let operation = self.begin(OperationKind::Replace, ChangeStep::Reserve, Vec::new());
         operation.id += &format!("-{victim}");
         operation.replaces = Some(victim);
     }
 
-    pub fn step(&mut self, step: Step) {
-        if let Some(operation) = self.plan.progress.operation.as_mut() {
-            operation.step = step;
+    /// Records the next step of a job, if the operation in flight is one of that job.
+    pub fn step<S: Steps>(&mut self, step: S) {
+        let operation = self.plan.progress.operation.as_mut();
+        if let Some(operation) = operation.filter(|it| S::KINDS.contains(&it.kind)) {
+            operation.step = step.stored();
         }
     }
 

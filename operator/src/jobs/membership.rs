@@ -11,13 +11,14 @@
 //! be undone until its joint change is issued. The wanted size comes before the health of members: a scale-in
 //! removes lost members first, and then there is nothing to replace.
 
-use crds::status::{OperationKind, Step};
+use crds::status::OperationKind;
 
 use super::budget;
-use super::change::{Change, hand_over, is_gone, transfer};
+use super::change::{Change, is_gone, transfer};
 use super::draft::Draft;
 use super::replace::{self, spread};
 use super::scale::{self, joining};
+use super::steps::ChangeStep;
 use super::waiting::Waiting;
 use crate::actions::MemberAction;
 use crate::world::Leader;
@@ -109,13 +110,14 @@ fn advance(draft: &mut Draft<'_>, change: &Change<'_>) {
         return draft.wait(Waiting::QuorumForRemoval { alive, needed });
     }
     if !budget::is_closed(draft) {
-        return draft.step(Step::CloseBudget);
+        return draft.step(ChangeStep::CloseBudget);
     }
     if change.old.contains(&change.leader.id) {
-        return hand_over(draft, &change.leader, &voters);
+        draft.step(ChangeStep::HandOver);
+        return transfer(draft, &change.leader, &voters);
     }
     if is_scale_in {
-        draft.step(Step::Remove);
+        draft.step(ChangeStep::Remove);
     }
     draft.act(MemberAction::SetVoters(change.leader.guard(), voters));
 }
@@ -123,7 +125,7 @@ fn advance(draft: &mut Draft<'_>, change: &Change<'_>) {
 /// Leaves the volumes and pods of the old members to `retirement`. A lost member may have neither, and its certificate is
 /// deleted here.
 fn retire(draft: &mut Draft<'_>, change: &Change<'_>) {
-    draft.step(Step::Retire);
+    draft.step(ChangeStep::Retire);
     if let Some(old) = change.operation.replaces.filter(|old| is_gone(draft, *old)) {
         draft.withdraw_certificate(old);
     }

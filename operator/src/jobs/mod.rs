@@ -17,6 +17,7 @@ mod restore;
 mod rollout;
 mod roster;
 mod scale;
+pub mod steps;
 mod waiting;
 mod wanted;
 

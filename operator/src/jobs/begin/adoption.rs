@@ -9,12 +9,13 @@
 use std::collections::BTreeSet;
 
 use crds::MemberId;
-use crds::status::{Identity, OperationKind, Step};
+use crds::status::{Identity, OperationKind};
 
 use crate::jobs::begin::{bootstrap, claims};
 use crate::jobs::care::healing;
 use crate::jobs::draft::Draft;
 use crate::jobs::roster::Seat;
+use crate::jobs::steps::AdoptStep;
 use crate::jobs::waiting::Waiting;
 use crate::world::{Membership, Phase, Report, Start, quorum};
 
@@ -97,7 +98,7 @@ fn decide(draft: &mut Draft<'_>, cluster_id: &str, reports: &[(MemberId, &Report
     let set: BTreeSet<MemberId> = configurations.flat_map(|known| known.members()).collect();
     let founders: Vec<MemberId> = set.intersection(&undamaged).copied().collect();
     let incarnation = founders.first().map_or(1, |member| member.incarnation());
-    draft.begin(OperationKind::Adopt, Step::Start, founders.clone());
+    draft.begin(OperationKind::Adopt, AdoptStep::Start, founders.clone());
     draft.plan.progress.identity = Some(Identity {
         cluster_id: cluster_id.to_owned(),
         incarnation,

@@ -2,17 +2,22 @@
 //! A retry uses the same set.
 
 use crds::MemberId;
-use crds::status::{Identity, OperationKind, Step};
+use crds::status::{Identity, OperationKind};
 
 use crate::actions::{MemberAction, VolumeAction};
 use crate::jobs::care::access;
 use crate::jobs::draft::Draft;
+use crate::jobs::steps::BootstrapStep;
 use crate::jobs::waiting::Waiting;
 use crate::world::{Phase, VolumeState};
 
 /// Decides the first voters of a store.
 pub fn begin(draft: &mut Draft<'_>, cluster_id: String, founders: Vec<MemberId>) {
-    draft.begin(OperationKind::Bootstrap, Step::Format, founders.clone());
+    draft.begin(
+        OperationKind::Bootstrap,
+        BootstrapStep::Format,
+        founders.clone(),
+    );
     draft.plan.progress.identity = Some(Identity {
         cluster_id,
         incarnation: founders.first().map_or(1, |first| first.incarnation()),
@@ -37,7 +42,7 @@ pub fn plan(draft: &mut Draft<'_>) {
     if stamp(draft, founders)
         && let Some(first) = founders.first()
     {
-        draft.step(Step::Initialize);
+        draft.step(BootstrapStep::Initialize);
         access::begin(draft, founders);
         draft.act(MemberAction::Initialize {
             on: *first,
@@ -92,7 +97,7 @@ fn is_stamped(draft: &mut Draft<'_>, member: MemberId, unheard: &mut Vec<MemberI
         Phase::Starting => unheard.push(member),
         // The member may have voted once its volume is labelled, or once `initialize` may have been called. So this
         // blank disk means that its data is lost.
-        Phase::Blank if is_labelled || draft.is_step(Step::Initialize) => {
+        Phase::Blank if is_labelled || draft.is_step(BootstrapStep::Initialize) => {
             draft.wait(Waiting::VolumeLost(member));
         }
         Phase::Blank => draft.act(MemberAction::Format {

@@ -16,12 +16,13 @@
 use std::collections::BTreeSet;
 
 use crds::MemberId;
-use crds::status::{OperationKind, Step};
+use crds::status::OperationKind;
 
 use crate::actions::VolumeAction;
 use crate::jobs::begin::FIRST_INCARNATION;
 use crate::jobs::draft::Draft;
 use crate::jobs::recover::incarnation::{are_read, raise};
+use crate::jobs::steps::RecoverStep;
 use crate::jobs::waiting::Waiting;
 use crate::world::{Phase, Report, Volume, VolumeState, uid};
 
@@ -126,7 +127,11 @@ pub fn begin(draft: &mut Draft<'_>, reports: &[(MemberId, &Report)]) -> bool {
 
 fn go_on_from(draft: &mut Draft<'_>, incarnation: u16, source: MemberId) {
     let new = draft.next_member(incarnation);
-    let operation = draft.begin(OperationKind::RecoverClaims, Step::Rewrite, vec![new]);
+    let operation = draft.begin(
+        OperationKind::RecoverClaims,
+        RecoverStep::Rewrite,
+        vec![new],
+    );
     operation.replaces = Some(source);
     raise(draft, uid(draft.cluster), new);
 }

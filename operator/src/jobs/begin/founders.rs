@@ -7,11 +7,11 @@
 
 use std::collections::BTreeMap;
 
-use crds::status::{OperationKind, Step};
 use crds::{MemberId, quantity};
 
 use crate::actions::{PodAction, PodEnd, VolumeAction};
 use crate::jobs::draft::Draft;
+use crate::jobs::steps::BootstrapStep;
 use crate::resources::volume_claim;
 use crate::world::{Life, Phase, Report, Volume, VolumeState};
 
@@ -20,10 +20,7 @@ const SET_ASIDE_MAX: usize = 7;
 
 pub fn plan(draft: &mut Draft<'_>) {
     let identity = draft.identity;
-    let is_beginning = !identity.initialized
-        && draft.is_operation(OperationKind::Bootstrap)
-        && draft.is_step(Step::Format);
-    if !is_beginning {
+    if identity.initialized || !draft.is_step(BootstrapStep::Format) {
         return;
     }
     leave(draft);

@@ -6,12 +6,13 @@
 use std::collections::BTreeSet;
 
 use crds::MemberId;
-use crds::status::{Identity, OperationKind, Step};
+use crds::status::{Identity, OperationKind};
 
 use crate::jobs::begin::{FIRST_INCARNATION, adoption, bootstrap, claims};
 use crate::jobs::care::{healing, objects};
 use crate::jobs::draft::Draft;
 use crate::jobs::restore;
+use crate::jobs::steps::AdoptStep;
 use crate::jobs::waiting::Waiting;
 use crate::world::{Life, Owner, PodPhase, Restore, Start, Volume, VolumeState, uid};
 
@@ -78,7 +79,7 @@ pub fn plan(draft: &mut Draft<'_>) {
         objects::plan(draft, &cluster_id);
         adoption::plan(draft, &cluster_id, &members);
     } else {
-        draft.begin(OperationKind::Adopt, Step::Inspect, members);
+        draft.begin(OperationKind::Adopt, AdoptStep::Inspect, members);
     }
 }
 

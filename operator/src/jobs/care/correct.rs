@@ -2,11 +2,12 @@
 //! always be corrected. `rollout` makes the same changes to pods that run, one at a time.
 
 use crds::MemberId;
-use crds::status::{OperationKind, Step};
+use crds::status::OperationKind;
 
 use crate::actions::{Cost, PodAction};
 use crate::jobs::draft::Draft;
 use crate::jobs::roster::Seat;
+use crate::jobs::steps::{BootstrapStep, ChangeStep};
 use crate::jobs::wanted::Due;
 use crate::world::{Leader, Pod, Start};
 
@@ -16,13 +17,13 @@ pub fn is_idle(draft: &Draft<'_>, pod: &Pod, seat: Seat) -> bool {
     let is_alive = |leader: Leader<'_>| leader.is_alive(pod.member);
     let never_voted = match seat {
         // In the next step, `initialize` may have been called.
-        Seat::Voter => !draft.identity.initialized && draft.is_step(Step::Format),
+        Seat::Voter => !draft.identity.initialized && draft.is_step(BootstrapStep::Format),
         // The member may vote from the step `Promote` on.
         Seat::Joining | Seat::Learner => {
             !pod.ready
                 && (draft.is_operation(OperationKind::ScaleOut)
                     || draft.is_operation(OperationKind::Replace))
-                && !draft.is_step(Step::Promote)
+                && !draft.is_step(ChangeStep::Promote)
         }
     };
     pod.start == Start::Inspect

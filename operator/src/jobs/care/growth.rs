@@ -2,11 +2,11 @@
 //! refused request is repeated only after a while, in case somebody has fixed the cause.
 
 use crds::quantity;
-use crds::status::{OperationKind, Step};
 use jiff::SignedDuration;
 
 use crate::actions::VolumeAction;
 use crate::jobs::draft::Draft;
+use crate::jobs::steps::RestoreStep;
 use crate::jobs::waiting::{Waiting, WayOut};
 use crate::world::Volume;
 
@@ -20,9 +20,7 @@ pub fn plan(draft: &mut Draft<'_>) {
     let membership = draft.plan.progress.membership.as_ref();
     let voters = membership.map_or(0, |known| known.voters.len());
     let way_out = match voters {
-        _ if draft.is_step(Step::Fill) && draft.is_operation(OperationKind::Restore) => {
-            WayOut::Order
-        }
+        _ if draft.is_step(RestoreStep::Fill) => WayOut::Order,
         3.. => WayOut::Successors,
         _ => WayOut::ScaleOut,
     };

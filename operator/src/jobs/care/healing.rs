@@ -6,7 +6,6 @@
 
 use crds::MemberId;
 use crds::cluster::{AccessMode, Spread};
-use crds::status::Step;
 use jiff::SignedDuration;
 
 use crate::actions::{CertificateAction, PodAction, PodEnd, VolumeAction};
@@ -16,6 +15,7 @@ use crate::jobs::draft::Draft;
 use crate::jobs::loss;
 use crate::jobs::loss::Loss;
 use crate::jobs::roster::Seat;
+use crate::jobs::steps::BootstrapStep;
 use crate::jobs::waiting::Waiting;
 use crate::world::{Life, Owner, Phase, Pod, PodPhase, Start, Trouble, Volume};
 
@@ -64,7 +64,7 @@ fn has_volume(draft: &mut Draft<'_>, member: MemberId, seat: Seat) -> bool {
 /// Whether a member can never have had a volume. A founder may have voted from the moment that `initialize`
 /// was about to be called, whether or not anybody was left to record how that ended.
 fn is_first(draft: &Draft<'_>, member: MemberId, seat: Seat) -> bool {
-    let may_have_voted = draft.identity.initialized || draft.is_step(Step::Initialize);
+    let may_have_voted = draft.identity.initialized || draft.is_step(BootstrapStep::Initialize);
     draft.recorded_volume(member).is_none() && (!may_have_voted || seat == Seat::Joining)
 }
 

@@ -16,7 +16,7 @@ pub mod incarnation;
 pub mod survivors;
 
 use crds::MemberId;
-use crds::status::{OperationKind, Step};
+use crds::status::OperationKind;
 
 use crate::actions::{MemberAction, PodEnd, VolumeAction};
 use crate::jobs::backups::destination;
@@ -25,24 +25,24 @@ use crate::jobs::draft::Draft;
 use crate::jobs::recover::incarnation::{are_gone, raise, retire_others};
 use crate::jobs::recover::survivors::{Assessed, OFFER_AFTER, assess, reaches};
 use crate::jobs::roster::Seat;
+use crate::jobs::steps::{RecoverStep, Steps};
 use crate::jobs::waiting::Waiting;
 use crate::world::{Life, Phase, Start};
 
 /// Takes the next step of a recovery, or offers one. Returns true while nothing else may be planned.
 pub fn plan(draft: &mut Draft<'_>) -> bool {
     let operation = draft.operation().cloned();
-    let kinds = [OperationKind::Recover, OperationKind::RecoverClaims];
-    let Some(operation) = operation.filter(|known| kinds.contains(&known.kind)) else {
+    let Some(operation) = operation.filter(|known| RecoverStep::KINDS.contains(&known.kind)) else {
         return offer(draft);
     };
     let (Some(new), Some(source)) = (operation.members.first().copied(), operation.replaces) else {
         draft.finish();
         return true;
     };
-    match operation.step {
-        Step::StopMembers => stop(draft, new, source),
-        Step::Rewrite => rewrite(draft, new, source),
-        _ => return false,
+    match RecoverStep::of(&operation) {
+        Some(RecoverStep::StopMembers) => stop(draft, new, source),
+        Some(RecoverStep::Rewrite) => rewrite(draft, new, source),
+        Some(RecoverStep::Start) | None => return false,
     }
     true
 }
@@ -77,7 +77,7 @@ fn offer(draft: &mut Draft<'_>) -> bool {
         return false;
     };
     let new = draft.next_member(draft.identity.incarnation.max(taken));
-    let operation = draft.begin(OperationKind::Recover, Step::StopMembers, vec![new]);
+    let operation = draft.begin(OperationKind::Recover, RecoverStep::StopMembers, vec![new]);
     operation.replaces = Some(source);
     true
 }
@@ -115,7 +115,7 @@ fn stop(draft: &mut Draft<'_>, new: MemberId, source: MemberId) {
     }
     if are_gone(draft, new, source, PodEnd::MajorityLost) {
         raise(draft, &draft.identity.cluster_id, new);
-        draft.step(Step::Rewrite);
+        draft.step(RecoverStep::Rewrite);
     }
 }
 
@@ -150,7 +150,7 @@ fn rewrite(draft: &mut Draft<'_>, new: MemberId, source: MemberId) {
         }
         Some(report) if report.begins_alone(new) => {
             if retire_others(draft, new, kept_for) {
-                draft.step(Step::Start);
+                draft.step(RecoverStep::Start);
             }
         }
         _ => draft.wait(Waiting::Rewrite(source)),

@@ -15,7 +15,7 @@ pub mod in_place;
 
 use crds::MemberId;
 use crds::restore::RestoreUpto;
-use crds::status::{OperationKind, Restored, Step};
+use crds::status::{OperationKind, Restored};
 use jiff::SignedDuration;
 
 use crate::actions::{PodEnd, VolumeAction};
@@ -23,6 +23,7 @@ use crate::jobs::care::healing;
 use crate::jobs::draft::Draft;
 use crate::jobs::recover::incarnation::raise;
 use crate::jobs::roster::Seat;
+use crate::jobs::steps::RestoreStep;
 use crate::jobs::waiting::Waiting;
 use crate::world::{Filled, Life, Phase, Report, Restore, RestoreOrder, Start, VolumeState, uid};
 
@@ -54,7 +55,7 @@ pub fn resume(draft: &mut Draft<'_>, cluster_id: &str, first: MemberId) {
 
 /// Begins with this member. It gets the blank volume of the one before it, if there was one.
 fn record(draft: &mut Draft<'_>, cluster_id: &str, first: MemberId, before: Option<MemberId>) {
-    let operation = draft.begin(OperationKind::Restore, Step::Fill, vec![first]);
+    let operation = draft.begin(OperationKind::Restore, RestoreStep::Fill, vec![first]);
     operation.replaces = before;
     raise(draft, cluster_id, first);
 }
@@ -82,7 +83,7 @@ pub fn look_again(draft: &mut Draft<'_>) {
 
 /// Takes the next step of a restore. Returns true while nothing else may be planned.
 pub fn plan(draft: &mut Draft<'_>) -> bool {
-    if !draft.is_operation(OperationKind::Restore) || !draft.is_step(Step::Fill) {
+    if !draft.is_step(RestoreStep::Fill) {
         return false;
     }
     if let Some(first) = draft.identity.founders.first() {
@@ -124,7 +125,7 @@ fn fill(draft: &mut Draft<'_>, first: MemberId) {
         note(draft, report);
         match volume.state {
             VolumeState::Unformatted => draft.act(VolumeAction::MarkFormatted(volume.seen())),
-            _ => draft.step(Step::Start),
+            _ => draft.step(RestoreStep::Start),
         }
     } else if observed.restore == Some(Restore::Ended) {
         // The pod must go, because its next container could still succeed where this one has failed.

@@ -24,14 +24,15 @@
 use std::collections::BTreeSet;
 
 use crds::MemberId;
-use crds::status::{OperationKind, Step};
+use crds::status::OperationKind;
 use jiff::Timestamp;
 
 use crate::actions::Cost;
 use crate::jobs::care::correct::{ends_volume, is_idle, renew};
-use crate::jobs::change::hand_over;
+use crate::jobs::change::transfer;
 use crate::jobs::draft::Draft;
 use crate::jobs::roster::Seat;
+use crate::jobs::steps::RolloutStep;
 use crate::jobs::waiting::Waiting;
 use crate::jobs::wanted::{Due, outdated};
 use crate::jobs::{budget, membership};
@@ -54,7 +55,11 @@ pub fn plan(draft: &mut Draft<'_>) {
     }
     match turn(draft) {
         Turn::Of(member) => {
-            draft.begin(OperationKind::Rollout, Step::CloseBudget, vec![member]);
+            draft.begin(
+                OperationKind::Rollout,
+                RolloutStep::CloseBudget,
+                vec![member],
+            );
         }
         Turn::Blocked { next, by } if !by.is_empty() => {
             draft.wait(Waiting::TurnBlocked { next, by });
@@ -86,7 +91,8 @@ fn review(draft: &mut Draft<'_>, member: MemberId) {
         Turn::Of(next) => {
             // The rollout goes on as the same operation, with the time that one turn may take.
             let known = draft.operation().cloned();
-            let operation = draft.begin(OperationKind::Rollout, Step::CloseBudget, vec![next]);
+            let operation =
+                draft.begin(OperationKind::Rollout, RolloutStep::CloseBudget, vec![next]);
             if let Some(known) = known {
                 (operation.id, operation.started_at) = (known.id, known.started_at);
             }
@@ -94,7 +100,7 @@ fn review(draft: &mut Draft<'_>, member: MemberId) {
         Turn::Blocked { .. } if is_due => {}
         // The recorded member has had its turn. Other members may block the next one.
         Turn::Nobody | Turn::Blocked { .. } if is_settled => draft.finish(),
-        Turn::Nobody | Turn::Blocked { .. } => draft.step(Step::Rejoin),
+        Turn::Nobody | Turn::Blocked { .. } => draft.step(RolloutStep::Rejoin),
     }
 }
 
@@ -263,12 +269,13 @@ fn restart(draft: &mut Draft<'_>, member: MemberId) {
     let voters = draft.voters();
     if voters.len() > 1 && due != Due::App {
         if !budget::is_closed(draft) {
-            return draft.step(Step::CloseBudget);
+            return draft.step(RolloutStep::CloseBudget);
         }
         if let Some(leader) = draft.leader.filter(|leader| leader.id == member) {
-            return hand_over(draft, &leader, &voters);
+            draft.step(RolloutStep::HandOver);
+            return transfer(draft, &leader, &voters);
         }
     }
-    draft.step(Step::Restart);
+    draft.step(RolloutStep::Restart);
     draft.act(renew(draft, pod, due, Cost::Vote { of: voters }));
 }

@@ -9,13 +9,13 @@
 //! that never became voters are retired.
 
 use crds::MemberId;
-use crds::status::Step;
 
 use crate::actions::{MemberAction, PodAction};
 use crate::jobs::begin::bootstrap;
 use crate::jobs::budget;
 use crate::jobs::change::Change;
 use crate::jobs::draft::Draft;
+use crate::jobs::steps::ChangeStep;
 use crate::jobs::waiting::Waiting;
 use crate::world::Life;
 
@@ -27,7 +27,7 @@ pub fn advance(draft: &mut Draft<'_>, change: &Change<'_>, is_unwanted: bool) ->
     if change.new.is_empty() {
         let lacking = draft.replicas().saturating_sub(membership.voters.len());
         let count = if change.old.is_empty() { lacking } else { 1 };
-        draft.step(Step::Reserve);
+        draft.step(ChangeStep::Reserve);
         draft.act(MemberAction::Reserve {
             leader: leader.id,
             count: u32::try_from(count).unwrap_or(0),
@@ -38,21 +38,21 @@ pub fn advance(draft: &mut Draft<'_>, change: &Change<'_>, is_unwanted: bool) ->
     outside.retain(|member| !membership.contains(*member));
     // A recorded AddLearners may have taken effect without a report. So it is issued again, even if it is
     // unwanted now. Its guard refuses it if the configuration has changed.
-    let is_ordered = change.operation.step == Step::AddLearners;
+    let is_ordered = change.step == Some(ChangeStep::AddLearners);
     if is_unwanted && (outside.is_empty() || !is_ordered) {
         // This step is recorded together with the configuration that contains the learners. From then on,
         // reports with an older configuration do not count.
-        draft.step(Step::CatchUp);
+        draft.step(ChangeStep::CatchUp);
         let members = membership.learners.iter().copied().collect();
         draft.act(MemberAction::RemoveLearners(leader.guard(), members));
         return false;
     }
     if !outside.is_empty() {
         if !is_ordered {
-            draft.step(Step::CreateMembers);
+            draft.step(ChangeStep::CreateMembers);
         }
         if is_unwanted || bootstrap::stamp(draft, &outside) {
-            draft.step(Step::AddLearners);
+            draft.step(ChangeStep::AddLearners);
             draft.act(MemberAction::AddLearners(leader.guard(), outside));
         }
         return false;
@@ -60,11 +60,11 @@ pub fn advance(draft: &mut Draft<'_>, change: &Change<'_>, is_unwanted: bool) ->
     let mut behind = change.new.to_vec();
     behind.retain(|member| !leader.is_caught_up(*member));
     if !behind.is_empty() {
-        draft.step(Step::CatchUp);
+        draft.step(ChangeStep::CatchUp);
         draft.wait(Waiting::CatchUp(behind));
         return false;
     }
-    draft.step(Step::Promote);
+    draft.step(ChangeStep::Promote);
     are_counted(draft, change.new) && budget::is_closed(draft)
 }
 
@@ -88,15 +88,15 @@ fn are_counted(draft: &mut Draft<'_>, new: &[MemberId]) -> bool {
 pub fn never_joined(change: &Change<'_>) -> bool {
     let learners = &change.leader.raft.membership.learners;
     let mut new = change.new.iter();
-    !new.any(|member| learners.contains(member)) && change.operation.step != Step::AddLearners
+    !new.any(|member| learners.contains(member)) && change.step != Some(ChangeStep::AddLearners)
 }
 
 /// Whether one of the new members can never become a voter. It may have left the configuration, to which no id
 /// ever returns. It may have been lost for as long as a voter that is replaced. Or it is stuck.
 pub fn has_failed(draft: &mut Draft<'_>, change: &Change<'_>) -> bool {
     let had_joined = !matches!(
-        change.operation.step,
-        Step::Reserve | Step::CreateMembers | Step::AddLearners
+        change.step,
+        Some(ChangeStep::Reserve | ChangeStep::CreateMembers | ChangeStep::AddLearners)
     );
     let membership = &change.leader.raft.membership;
     if had_joined && change.new.iter().any(|new| !membership.contains(*new)) {

@@ -3,10 +3,11 @@
 pub mod joining;
 
 use crds::MemberId;
-use crds::status::{OperationKind, Step};
+use crds::status::OperationKind;
 
 use super::change::{Change, without};
 use super::draft::Draft;
+use super::steps::ChangeStep;
 use super::waiting::Waiting;
 use crate::world::Leader;
 
@@ -14,14 +15,14 @@ pub fn begin(draft: &mut Draft<'_>, leader: &Leader<'_>) {
     let voters = &leader.raft.membership.voters;
     let (wanted, have) = (draft.replicas(), voters.len());
     if wanted > have {
-        draft.begin(OperationKind::ScaleOut, Step::Reserve, Vec::new());
+        draft.begin(OperationKind::ScaleOut, ChangeStep::Reserve, Vec::new());
         return;
     }
     let victims = victims(draft, leader, have - wanted);
     if let Some((alive, needed)) = leader.shortage(&without(voters, &victims)) {
         return draft.wait(Waiting::QuorumForRemoval { alive, needed });
     }
-    draft.begin(OperationKind::ScaleIn, Step::CloseBudget, victims);
+    draft.begin(OperationKind::ScaleIn, ChangeStep::CloseBudget, victims);
 }
 
 /// Returns the members that leave in a scale-in: the unhealthy first, then from the most crowded zone, then the

@@ -2,7 +2,7 @@
 
 use crds::backup::BackupPhase;
 use crds::restore::RestorePhase;
-use crds::status::{Restored, Step};
+use crds::status::Restored;
 use crds::{MemberId, TaskStoreRestoreStatus, names};
 
 use crate::actions::{BackupAction, PodAction, PodEnd, VolumeAction};
@@ -11,19 +11,19 @@ use crate::jobs::draft::Draft;
 use crate::jobs::restore;
 use crate::jobs::restore::in_place::orders::{is_spare, no_way_back, note, note_waits, ours, tell};
 use crate::jobs::roster::Seat;
+use crate::jobs::steps::InPlaceStep;
 use crate::jobs::waiting::Waiting;
 use crate::world::backups::Backup;
 use crate::world::{Filled, InPlace, Life, Phase, Report, Start, Trouble, short};
 
 /// The next step while everything else of the store goes on.
 pub fn prepare(draft: &mut Draft<'_>) {
-    let Some((new, order)) = ours(draft) else {
-        return;
-    };
-    match order {
-        _ if draft.is_step(Step::Start) => end(draft, order, new),
-        Some(order) => fill(draft, order, new),
-        None => take_back(draft, new),
+    match ours(draft) {
+        Some((InPlaceStep::Fill, new, Some(order))) => fill(draft, order, new),
+        Some((InPlaceStep::Fill, new, None)) => take_back(draft, new),
+        Some((InPlaceStep::Start, new, order)) => end(draft, order, new),
+        // `switch` takes these steps.
+        Some((InPlaceStep::StopMembers | InPlaceStep::Retire, ..)) | None => {}
     }
 }
 
@@ -126,7 +126,7 @@ fn ready(draft: &mut Draft<'_>, order: &InPlace, report: &Report) {
         Safety::Failed(words) => (RestorePhase::Failed, Some(words)),
         Safety::Given if is_told(order, restored.as_ref()) => {
             draft.plan.progress.restored = restored;
-            return draft.step(Step::StopMembers);
+            return draft.step(InPlaceStep::StopMembers);
         }
         Safety::Given => (RestorePhase::Stopping, None),
     };

@@ -18,15 +18,16 @@ pub mod switch;
 use crds::TaskStoreRestoreStatus;
 use crds::destination::Lineage;
 use crds::restore::RestorePhase;
-use crds::status::{OperationKind, Step};
+use crds::status::OperationKind;
 
 use crate::jobs::draft::Draft;
 use crate::jobs::restore::in_place::orders::{no_way_back, note, ours, write};
+use crate::jobs::steps::InPlaceStep;
 use crate::world::InPlace;
 
 /// Begins with the oldest order, when nothing else runs.
 pub fn begin(draft: &mut Draft<'_>) {
-    let under_way = ours(draft).and_then(|(_, order)| order);
+    let under_way = ours(draft).and_then(|(.., order)| order);
     let Some(next) = under_way.or(draft.observed.in_place.first()) else {
         return;
     };
@@ -65,7 +66,7 @@ pub fn begin(draft: &mut Draft<'_>) {
         .incarnation
         .max(draft.identity.incarnation);
     let members = vec![draft.next_member(above)];
-    let operation = draft.begin(OperationKind::RestoreInPlace, Step::Fill, members);
+    let operation = draft.begin(OperationKind::RestoreInPlace, InPlaceStep::Fill, members);
     operation.restore_uid = Some(next.uid.clone());
 }
 

@@ -2,24 +2,21 @@
 
 use crds::conditions::shortened;
 use crds::restore::{RestorePhase, RestoreUpto};
-use crds::status::OperationKind;
 use crds::{MemberId, TaskStoreRestoreStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::actions::BackupAction;
 use crate::jobs::draft::Draft;
+use crate::jobs::steps::{InPlaceStep, Steps};
 use crate::jobs::waiting::Waiting;
 use crate::world::{InPlace, Life, Volume, VolumeState};
 
-/// Returns the member that the restore in flight is about, and its TaskStoreRestore: none if that object is deleted or
-/// has ended.
-pub fn ours<'a>(draft: &Draft<'a>) -> Option<(MemberId, Option<&'a InPlace>)> {
+/// Returns the step of the restore in flight, the member that it is about, and its TaskStoreRestore: none if that object
+/// is deleted or has ended.
+pub fn ours<'a>(draft: &Draft<'a>) -> Option<(InPlaceStep, MemberId, Option<&'a InPlace>)> {
     let operation = draft.operation()?;
-    if operation.kind != OperationKind::RestoreInPlace {
-        return None;
-    }
-    let order = draft.observed.order_of(operation);
-    Some((*operation.members.first()?, order))
+    let (step, new) = (InPlaceStep::of(operation)?, *operation.members.first()?);
+    Some((step, new, draft.observed.order_of(operation)))
 }
 
 /// Whether a volume was made for the new member, and is not a part of the store yet.

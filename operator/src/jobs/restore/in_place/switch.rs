@@ -2,28 +2,30 @@
 
 use crds::MemberId;
 use crds::restore::RestorePhase;
-use crds::status::Step;
 
 use crate::actions::{PodEnd, VolumeAction};
 use crate::jobs::draft::Draft;
 use crate::jobs::recover::incarnation;
 use crate::jobs::restore::in_place::orders::{is_spare, note_waits, ours};
+use crate::jobs::steps::InPlaceStep;
 use crate::jobs::waiting::Waiting;
 use crate::world::VolumeState;
 
 /// Takes the next step of the switch. Returns true while nothing else may be planned.
 pub fn plan(draft: &mut Draft<'_>) -> bool {
-    let Some((new, order)) = ours(draft) else {
+    let Some((step, new, order)) = ours(draft) else {
         return false;
     };
-    let phase = if draft.is_step(Step::StopMembers) {
-        stop(draft, new);
-        RestorePhase::Stopping
-    } else if draft.is_step(Step::Retire) {
-        retire(draft, new);
-        RestorePhase::Starting
-    } else {
-        return false;
+    let phase = match step {
+        InPlaceStep::StopMembers => {
+            stop(draft, new);
+            RestorePhase::Stopping
+        }
+        InPlaceStep::Retire => {
+            retire(draft, new);
+            RestorePhase::Starting
+        }
+        InPlaceStep::Fill | InPlaceStep::Start => return false,
     };
     if let Some(order) = order {
         note_waits(draft, order, phase);
@@ -43,7 +45,7 @@ fn stop(draft: &mut Draft<'_>, new: MemberId) {
     draft.end_pod(new, PodEnd::Rewritten);
     if incarnation::are_gone(draft, new, new, PodEnd::GoesBack) {
         incarnation::raise(draft, &draft.identity.cluster_id, new);
-        draft.step(Step::Retire);
+        draft.step(InPlaceStep::Retire);
     }
 }
 
@@ -60,7 +62,7 @@ fn retire(draft: &mut Draft<'_>, new: MemberId) {
         }
         Some(_) => {
             if incarnation::retire_others(draft, new, Some(new)) {
-                draft.step(Step::Start);
+                draft.step(InPlaceStep::Start);
             }
         }
     }
