@@ -17,7 +17,7 @@ use crate::world::Start;
 pub use backups::BackupAction;
 pub use certificates::CertificateAction;
 pub use members::MemberAction;
-pub use objects::{Fixture, ObjectAction, Owned, Ownership};
+pub use objects::{Fixture, ObjectAction, Owned};
 pub use pods::{Cost, PodAction, PodEnd};
 pub use row::Row;
 pub use volumes::VolumeAction;

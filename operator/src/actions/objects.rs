@@ -1,7 +1,10 @@
 //! Actions on objects without a state of their own: Services, the account, owners and the disruption budget.
 
+use crds::names;
+
 use super::row::Row;
 use crate::rows::rows;
+use crate::world::Owner;
 
 /// An object that is created once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -11,20 +14,22 @@ pub enum Fixture {
     ClientService,
 }
 
+impl Fixture {
+    pub fn name(self, cluster: &str) -> String {
+        match self {
+            Self::ServiceAccount => names::service_account(cluster),
+            Self::PeerService => names::peer_service(cluster),
+            Self::ClientService => names::client_service(cluster),
+        }
+    }
+}
+
 /// An object whose owner reference may have to change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owned {
     Volume,
     Pod,
     Fixture(Fixture),
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ownership {
-    /// The object is deleted with the cluster.
-    Cluster,
-    /// The object stays when the cluster is deleted.
-    Nobody,
 }
 
 const CREATED: &str = "a create that exists already changes nothing";
@@ -39,8 +44,10 @@ rows! {
         Repair { fixture: Fixture, version: String } =>
             Row::new("RepairFixture", format!("repair {fixture:?}"), PATCHED).heals().may_wait();
 
-        SetOwner { kind: Owned, name: String, version: String, owner: Ownership } =>
-            Row::new("SetOwner", format!("set owner of {name} to {owner:?}"), PATCHED).may_wait();
+        SetOwner { kind: Owned, name: String, version: String, owner: Owner } => {
+            let owner = if *owner == Owner::Ours { "Cluster" } else { "Nobody" };
+            Row::new("SetOwner", format!("set owner of {name} to {owner}"), PATCHED).may_wait()
+        };
 
         CreateBudget { min_available: u32 } =>
             Row::new("CreateBudget", format!("create budget min={min_available}"), CREATED);

@@ -9,9 +9,10 @@ use serde_json::json;
 
 use super::scope::Scope;
 use super::writes::{create, delete, patch, replace};
-use crate::actions::{Fixture, ObjectAction, Owned, Ownership};
+use crate::actions::{Fixture, ObjectAction, Owned};
 use crate::error::{Error, kubernetes};
 use crate::resources::{self, disruption_budget, service};
+use crate::world::Owner;
 
 pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result<(), Error> {
     let cluster = scope.cluster;
@@ -44,23 +45,18 @@ pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result<(), Error> 
             version,
             owner,
         } => {
-            let references = match owner {
-                Ownership::Cluster => json!([resources::owner(cluster)]),
-                Ownership::Nobody => json!([]),
-            };
-            let change = json!({ "metadata": { "ownerReferences": references } });
-            let (doing, account) = ("owner set", names::service_account(scope.name()));
+            let references = (*owner == Owner::Ours).then(|| resources::owner(cluster));
+            let change = json!({ "metadata": { "ownerReferences": references.as_slice() } });
+            let doing = "owner set";
             match kind {
                 Owned::Volume => {
                     patch::<PersistentVolumeClaim>(scope, doing, name, version, change).await
                 }
                 Owned::Pod => patch::<Pod>(scope, doing, name, version, change).await,
-                Owned::Fixture(fixture) => match service_of(cluster, *fixture) {
-                    Some(service) => {
-                        patch::<Service>(scope, doing, &service.name_any(), version, change).await
-                    }
-                    None => patch::<ServiceAccount>(scope, doing, &account, version, change).await,
-                },
+                Owned::Fixture(Fixture::ServiceAccount) => {
+                    patch::<ServiceAccount>(scope, doing, name, version, change).await
+                }
+                Owned::Fixture(_) => patch::<Service>(scope, doing, name, version, change).await,
             }
         }
         ObjectAction::CreateBudget { min_available } => {

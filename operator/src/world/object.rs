@@ -3,7 +3,7 @@
 use crds::MemberId;
 
 /// The owner of an object, by its controller reference.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
     /// The cluster as it exists now.
     Ours,

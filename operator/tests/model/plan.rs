@@ -299,7 +299,7 @@ fn volumes_of_an_earlier_cluster_of_this_name_do_not_go_with_it() {
     volumes.insert(set_aside.name.clone(), set_aside);
     world.edit(|cluster| cluster.spec.storage.when_deleted = VolumePolicy::Delete);
     world.run();
-    let owner = |name: &str| world.objects.volumes[name].owner.clone();
+    let owner = |name: &str| world.objects.volumes[name].owner;
     let owners = ["demo-1-1", "demo-1-9"].map(owner);
     assert_eq!(owners, [Owner::Ours, Owner::Nobody]);
 }

@@ -4,12 +4,12 @@
 use crds::cluster::VolumePolicy;
 use jiff::{SignedDuration, Timestamp};
 
-use crate::actions::{CertificateAction, Fixture, ObjectAction, Owned, Ownership};
+use crate::actions::{CertificateAction, Fixture, ObjectAction, Owned};
 use crate::certificates;
 use crate::jobs::care::rotation;
 use crate::jobs::draft::Draft;
 use crate::jobs::waiting::Waiting;
-use crate::world::{Drift, Life, Object, Owner, Pod};
+use crate::world::{Drift, Life, Owner, Pod, cluster_name};
 
 /// Interval between two looks for a Secret that the spec names and that is missing or useless.
 const SECRET_RECHECK: SignedDuration = SignedDuration::from_secs(10);
@@ -27,42 +27,48 @@ fn fixtures(draft: &mut Draft<'_>) {
         (Fixture::PeerService, &observed.peer_service),
         (Fixture::ClientService, &observed.client_service),
     ] {
-        match found {
-            None => draft.act(ObjectAction::Create(fixture)),
-            Some(object) => keep(draft, fixture, object),
+        let Some(object) = found else {
+            draft.act(ObjectAction::Create(fixture));
+            continue;
+        };
+        let version = object.version.clone();
+        match object.owner {
+            Owner::Other => draft.wait(Waiting::EarlierObjects(vec![format!("{fixture:?}")])),
+            Owner::Nobody => {
+                let name = fixture.name(cluster_name(draft.cluster));
+                set_owner(draft, Owned::Fixture(fixture), &name, &version, Owner::Ours);
+            }
+            Owner::Ours if object.drift == Drift::Changed => {
+                draft.act(ObjectAction::Repair { fixture, version })
+            }
+            Owner::Ours => {}
         }
     }
 }
 
-fn keep(draft: &mut Draft<'_>, fixture: Fixture, object: &Object) {
-    match object.owner {
-        Owner::Other => draft.wait(Waiting::EarlierObjects(vec![format!("{fixture:?}")])),
-        Owner::Nobody => draft.act(ObjectAction::SetOwner {
-            kind: Owned::Fixture(fixture),
-            name: String::new(),
-            version: object.version.clone(),
-            owner: Ownership::Cluster,
-        }),
-        Owner::Ours if object.drift == Drift::Changed => {
-            draft.act(ObjectAction::Repair {
-                fixture,
-                version: object.version.clone(),
-            });
-        }
-        Owner::Ours => {}
+fn set_owner(draft: &mut Draft<'_>, kind: Owned, name: &str, version: &str, owner: Owner) {
+    draft.act(ObjectAction::SetOwner {
+        kind,
+        name: name.into(),
+        version: version.into(),
+        owner,
+    });
+}
+
+/// Returns the owner of the volumes and of the CA, which go with the cluster only if the spec says so.
+fn owner_of_data(draft: &Draft<'_>) -> Owner {
+    match draft.cluster.spec.storage.when_deleted {
+        VolumePolicy::Delete => Owner::Ours,
+        VolumePolicy::Retain => Owner::Nobody,
     }
 }
 
 /// Sees to the certificates that pods need. One that expires soon is issued again by the same authority.
 fn authority(draft: &mut Draft<'_>, cluster_id: &str) {
-    let wanted = match draft.cluster.spec.storage.when_deleted {
-        VolumePolicy::Delete => Owner::Ours,
-        VolumePolicy::Retain => Owner::Nobody,
-    };
     let known = draft.observed.credentials.authority.as_ref();
     let known = known.filter(|known| {
         known.cluster_id == cluster_id
-            && known.owner == wanted
+            && known.owner == owner_of_data(draft)
             && !rotation::is_overtaken(&draft.recorded, known)
     });
     let published = draft.observed.published.as_ref();
@@ -130,32 +136,18 @@ pub fn must_issue(draft: &mut Draft<'_>, expires: Option<Timestamp>) -> bool {
 /// `whenDeleted` decides whether volumes go with the cluster, but for those of an earlier one that carry its name;
 /// orphaned pods are taken back.
 fn owners(draft: &mut Draft<'_>, cluster_id: &str) {
-    let ours = match draft.cluster.spec.storage.when_deleted {
-        VolumePolicy::Delete => (Owner::Ours, Ownership::Cluster),
-        VolumePolicy::Retain => (Owner::Nobody, Ownership::Nobody),
-    };
     let volumes = draft.observed.volumes.values();
     for volume in volumes.filter(|volume| volume.life == Life::Present) {
         let wanted = match volume.cluster_id == cluster_id {
-            true => &ours,
-            false => &(Owner::Nobody, Ownership::Nobody),
+            true => owner_of_data(draft),
+            false => Owner::Nobody,
         };
-        if volume.owner != wanted.0 && volume.owner != Owner::Other {
-            draft.act(ObjectAction::SetOwner {
-                kind: Owned::Volume,
-                name: volume.name.clone(),
-                version: volume.version.clone(),
-                owner: wanted.1,
-            });
+        if volume.owner != wanted && volume.owner != Owner::Other {
+            set_owner(draft, Owned::Volume, &volume.name, &volume.version, wanted);
         }
     }
     let is_orphan = |pod: &&Pod| pod.owner == Owner::Nobody && pod.life == Life::Present;
     for pod in draft.observed.pods.values().filter(is_orphan) {
-        draft.act(ObjectAction::SetOwner {
-            kind: Owned::Pod,
-            name: pod.name.clone(),
-            version: pod.version.clone(),
-            owner: Ownership::Cluster,
-        });
+        set_owner(draft, Owned::Pod, &pod.name, &pod.version, Owner::Ours);
     }
 }

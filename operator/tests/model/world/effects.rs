@@ -10,7 +10,7 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use operator::actions::{
     Action, BackupAction, CertificateAction, Cost, Fixture, MemberAction, ObjectAction, Owned,
-    Ownership, PodAction, PodEnd, VolumeAction,
+    PodAction, PodEnd, VolumeAction,
 };
 use operator::observe::objects;
 use operator::resources::placement::Place;
@@ -526,12 +526,8 @@ impl World {
         }
     }
 
-    fn set_owner(&mut self, kind: Owned, name: &str, version: &str, owner: Ownership) -> Outcome {
+    fn set_owner(&mut self, kind: Owned, name: &str, version: &str, owner: Owner) -> Outcome {
         let fresh = self.fresh("v");
-        let owner = match owner {
-            Ownership::Cluster => Owner::Ours,
-            Ownership::Nobody => Owner::Nobody,
-        };
         let (known, now) = match kind {
             Owned::Volume => {
                 let volume = self
