@@ -14,7 +14,7 @@ use crate::clients::signer::SignerClient;
 use crate::events::Events;
 use crate::leadership::Role;
 use crate::metrics::Metrics;
-use crate::world::{Credentials, Key, Lives, RefusedDrill, RefusedGrowth, Told};
+use crate::world::{Credentials, Key, Lives, Refused, Told};
 
 pub struct Context {
     pub client: kube::Client,
@@ -38,8 +38,8 @@ pub struct Held {
     /// UID of the cluster that the facts belong to. A later cluster of the same name has other Secrets.
     pub cluster_uid: String,
     pub facts: Credentials,
-    pub refused_growth: BTreeMap<MemberId, RefusedGrowth>,
-    pub refused_drill: Option<RefusedDrill>,
+    pub refused_growth: BTreeMap<MemberId, Refused<u64>>,
+    pub refused_drill: Option<Refused<String>>,
     /// `spec.access.revoked` when the API server was last asked for the keys of tokens because of it.
     pub revoked: Option<String>,
     /// The rules of access that the store was last told.

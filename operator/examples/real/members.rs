@@ -2,7 +2,7 @@
 //! certificate from the Secret of the member whose server name is asked for.
 
 use operator::actions::{Action, MemberAction};
-use operator::world::{Guard, Membership, Peer, PeerHealth, Phase, Raft, Report};
+use operator::world::{Guard, Membership, Peer, Phase, Raft, Report};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 use crds::MemberId;
 use crds::names::{self, ADMIN_PORT};
-use crds::status::LogId;
+use crds::status::{Health, LogId};
 use futures::Stream;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
@@ -396,10 +396,10 @@ fn membership(known: &Membership) -> v1::Membership {
 
 fn peer((member, peer): (&MemberId, &Peer)) -> v1::PeerStatus {
     let health = match peer.health {
-        PeerHealth::Unknown => v1::PeerHealth::Unspecified,
-        PeerHealth::CaughtUp => v1::PeerHealth::CaughtUp,
-        PeerHealth::Lagging => v1::PeerHealth::Lagging,
-        PeerHealth::Unreachable => v1::PeerHealth::Unreachable,
+        Health::CaughtUp => v1::PeerHealth::CaughtUp,
+        Health::Lagging => v1::PeerHealth::Lagging,
+        Health::Unreachable => v1::PeerHealth::Unreachable,
+        _ => v1::PeerHealth::Unspecified,
     };
     v1::PeerStatus {
         member_id: member.0,

@@ -20,7 +20,7 @@ use crate::clients::streams::{Target, target};
 use crate::error::Error;
 use crate::resources::backup::{CREDENTIALS, ENCRYPTION_KEYS};
 use crate::resources::{self, labels};
-use crate::world::RefusedDrill;
+use crate::world::Refused;
 use crate::world::backups::Ask;
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
@@ -168,7 +168,7 @@ async fn drill(
             warn!(%error, "drill not created");
             let (about, words) = (about.to_owned(), error.to_string());
             let at = Timestamp::now();
-            scope.held(|held| held.refused_drill = Some(RefusedDrill { about, words, at }));
+            scope.held(|held| held.refused_drill = Some(Refused { about, words, at }));
             Ok(())
         }
         done => done,

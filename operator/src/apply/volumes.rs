@@ -16,7 +16,7 @@ use crate::actions::VolumeAction;
 use crate::error::{Error, kubernetes, reason};
 use crate::observe::objects::{is_taken, volume as read};
 use crate::resources;
-use crate::world::{Life, RefusedGrowth, Seen, VolumeState, short};
+use crate::world::{Life, Refused, Seen, VolumeState, short};
 
 pub async fn act(scope: &Scope<'_>, action: &VolumeAction) -> Result<(), Error> {
     let labels = |labels: Value| json!({ "metadata": { "labels": labels } });
@@ -83,8 +83,8 @@ async fn grow(scope: &Scope<'_>, volume: &Seen, size: &str) -> Result<(), Error>
     let Some(answer) = refusal.filter(|it| it.is_forbidden() || it.is_invalid()) else {
         return grown;
     };
-    let refused = RefusedGrowth {
-        bytes: quantity::units(&Quantity(size.to_owned())).unwrap_or(0),
+    let refused = Refused {
+        about: quantity::units(&Quantity(size.to_owned())).unwrap_or(0),
         words: reason(&answer.message).to_owned(),
         at: Timestamp::now(),
     };

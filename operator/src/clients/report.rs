@@ -8,12 +8,12 @@ use crds::MemberId;
 use crds::backup::BackupPhase;
 use crds::destination::Lineage;
 use crds::restore::RestoreUpto;
-use crds::status::{LogId, Restored, whole_seconds};
+use crds::status::{Health, LogId, Restored, whole_seconds};
 use jiff::Timestamp;
 use taskstore_api::v1;
 
 use crate::world::backups::{Facts, Shipped, Writing};
-use crate::world::{Filled, Membership, Peer, PeerHealth, Phase, Raft, Reach, Report};
+use crate::world::{Filled, Membership, Peer, Phase, Raft, Reach, Report};
 
 impl Report {
     pub fn read(status: &v1::MemberStatus) -> Self {
@@ -121,7 +121,7 @@ fn raft(raft: &v1::RaftStatus, own_level_max: u32) -> Raft {
     let membership = raft.membership.as_ref().map(membership).unwrap_or_default();
     let is_reached = |voter| {
         let peer: Option<&Peer> = peers.get(&voter);
-        peer.is_none_or(|peer| peer.health != PeerHealth::Unreachable)
+        peer.is_none_or(|peer| peer.health != Health::Unreachable)
     };
     let leads_a_quorum = raft.leads && membership.is_quorum(is_reached);
     let reach = Reach {
@@ -151,10 +151,10 @@ fn raft(raft: &v1::RaftStatus, own_level_max: u32) -> Raft {
 
 fn peer(peer: &v1::PeerStatus) -> Peer {
     let health = match peer.health() {
-        v1::PeerHealth::Unspecified => PeerHealth::Unknown,
-        v1::PeerHealth::CaughtUp => PeerHealth::CaughtUp,
-        v1::PeerHealth::Lagging => PeerHealth::Lagging,
-        v1::PeerHealth::Unreachable => PeerHealth::Unreachable,
+        v1::PeerHealth::Unspecified => Health::Unknown,
+        v1::PeerHealth::CaughtUp => Health::CaughtUp,
+        v1::PeerHealth::Lagging => Health::Lagging,
+        v1::PeerHealth::Unreachable => Health::Unreachable,
     };
     Peer {
         health,

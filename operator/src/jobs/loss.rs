@@ -6,11 +6,11 @@ use std::time::Duration;
 use crds::MemberId;
 use crds::cluster::OnDrain;
 use crds::duration;
-use crds::status::MemberStatus;
+use crds::status::{Health, MemberStatus};
 use jiff::Timestamp;
 
 use crate::jobs::draft::Draft;
-use crate::world::{Leader, Life, Observed, PeerHealth, Phase, VolumeState};
+use crate::world::{Leader, Life, Observed, Phase, VolumeState};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
@@ -75,7 +75,7 @@ fn is_silent(observed: &Observed, leader: &Leader<'_>, member: MemberId) -> bool
     let peer = leader.raft.peers.get(&member);
     let report = observed.report_of(member);
     let is_too_old = report.is_some_and(|known| matches!(known.phase, Phase::TooOld { .. }));
-    !is_too_old && peer.is_some_and(|peer| peer.health == PeerHealth::Unreachable)
+    !is_too_old && peer.is_some_and(|peer| peer.health == Health::Unreachable)
 }
 
 /// Returns since when a member is lost. None if it is not. `known` is what status says of the member: the time is

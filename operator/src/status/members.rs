@@ -8,7 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::view::View;
 use crate::jobs::{Seat, is_beside, loss, roster};
-use crate::world::{PeerHealth, Phase, VolumeState, cluster_name};
+use crate::world::{Phase, VolumeState, cluster_name};
 
 pub fn members(view: &View<'_>) -> Vec<MemberStatus> {
     let (observed, progress) = (view.observed, &view.plan.progress);
@@ -93,12 +93,7 @@ fn health(view: &View<'_>, id: MemberId, before: Option<&MemberStatus>) -> Healt
             return Health::CaughtUp;
         }
         if let Some(peer) = leader.raft.peers.get(&id) {
-            return match peer.health {
-                PeerHealth::CaughtUp => Health::CaughtUp,
-                PeerHealth::Lagging => Health::Lagging,
-                PeerHealth::Unreachable => Health::Unreachable,
-                PeerHealth::Unknown => Health::Unknown,
-            };
+            return peer.health;
         }
     }
     match report.map(|report| report.phase) {

@@ -226,12 +226,3 @@ pub struct DrillPod {
     /// How the drill has ended. Absent while it runs.
     pub end: Option<Drill>,
 }
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RefusedDrill {
-    /// Identifies what the drill was to read; see `Drill::about`.
-    pub about: String,
-    /// The API server's message.
-    pub words: String,
-    pub at: Timestamp,
-}

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crds::MemberId;
 use crds::destination::Lineage;
-use crds::status::{LogId, Restored};
+use crds::status::{Health, LogId, Restored};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Link {
@@ -175,14 +175,7 @@ impl Membership {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Peer {
-    pub health: PeerHealth,
+    /// `CaughtUp`, `Lagging`, `Unreachable` or `Unknown`: a leader knows nothing of the disk.
+    pub health: Health,
     pub ready: bool,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PeerHealth {
-    Unknown,
-    CaughtUp,
-    Lagging,
-    Unreachable,
 }

@@ -23,19 +23,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use crds::status::{Identity, LogId, Operation};
 use crds::{MemberId, TaskStoreCluster, Violation};
 
-pub use backups::{Backups, DrillPod, RefusedDrill};
+pub use backups::{Backups, DrillPod};
 pub use budget::Budget;
 pub use cluster::{Key, cluster_name, identity, key, namespace, uid};
 pub use credentials::{Authority, ClientSecret, Credentials};
 pub use lives::{AUTHORITY_LIFE, Lives};
-pub use member::{Filled, Link, Member, Membership, Peer, PeerHealth, Phase, Raft, Reach, Report};
-pub use object::{Drift, Life, Object, Owner, Seen};
+pub use member::{Filled, Link, Member, Membership, Peer, Phase, Raft, Reach, Report};
+pub use object::{Drift, Life, Object, Owner, Refused, Seen};
 pub use pod::{Access, App, Pod, PodPhase, Start, Trouble};
 pub use quorum::{Guard, Leader};
 pub use reading::Reading;
 pub use restore::{InPlace, Restore, RestoreOrder};
 pub use rules::{Issuer, Rules, Signer, Told, audiences, unknown_keys};
-pub use volume::{RefusedGrowth, Volume, VolumeState};
+pub use volume::{Volume, VolumeState};
 pub use words::{clock, list, short};
 
 /// Everything known of one cluster at one moment.
@@ -70,10 +70,10 @@ pub struct Observed {
     /// A node that has none of the cluster's pods and would accept one. Set only while two of the pods share
     /// a node, and only where the operator may watch nodes.
     pub free_node: Option<String>,
-    /// Volumes that the API server has refused to enlarge. If this is lost, the request is refused once more.
-    pub refused_growth: BTreeMap<MemberId, RefusedGrowth>,
-    /// The last drill pod that the API server has refused. If this is lost, the request is refused once more.
-    pub refused_drill: Option<RefusedDrill>,
+    /// Volumes that the API server has refused to enlarge, with the size in bytes.
+    pub refused_growth: BTreeMap<MemberId, Refused<u64>>,
+    /// The last drill pod that the API server has refused, with its `Drill::about`.
+    pub refused_drill: Option<Refused<String>>,
     /// State of the TaskStoreRestore that the cluster begins with. None for other clusters, and after the
     /// restore.
     pub restore: Option<Restore>,

@@ -1,6 +1,7 @@
 //! What all Kubernetes objects have in common.
 
 use crds::MemberId;
+use jiff::Timestamp;
 
 /// The owner of an object, by its controller reference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,4 +42,14 @@ pub struct Object {
 pub enum Drift {
     None,
     Changed,
+}
+
+/// A request that the API server has refused. If this is lost, the request is refused once more.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refused<T> {
+    /// What was asked for.
+    pub about: T,
+    /// The API server's message.
+    pub words: String,
+    pub at: Timestamp,
 }

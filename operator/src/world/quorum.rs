@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use crds::MemberId;
-use crds::status::LogId;
+use crds::status::{Health, LogId};
 
 use super::budget::Budget;
-use super::member::{Membership, Peer, PeerHealth, Raft};
+use super::member::{Membership, Peer, Raft};
 use super::object::Life;
 use super::pod::{Pod, PodPhase};
 
@@ -57,14 +57,13 @@ impl Leader<'_> {
 
     /// Whether a member is the leader itself or a peer that the leader reaches.
     pub fn is_alive(&self, member: MemberId) -> bool {
-        let is_reached =
-            |peer: &Peer| matches!(peer.health, PeerHealth::CaughtUp | PeerHealth::Lagging);
+        let is_reached = |peer: &Peer| matches!(peer.health, Health::CaughtUp | Health::Lagging);
         member == self.id || self.raft.peers.get(&member).is_some_and(is_reached)
     }
 
     pub fn is_caught_up(&self, member: MemberId) -> bool {
         let peer = self.raft.peers.get(&member);
-        member == self.id || peer.is_some_and(|peer| peer.health == PeerHealth::CaughtUp)
+        member == self.id || peer.is_some_and(|peer| peer.health == Health::CaughtUp)
     }
 
     /// Whether the leader reaches a quorum. One that does not is cut off, and another member may lead.

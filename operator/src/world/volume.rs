@@ -1,7 +1,6 @@
 //! The members' volumes.
 
 use crds::MemberId;
-use jiff::Timestamp;
 
 use super::object::{Life, Owner, Seen};
 
@@ -51,13 +50,4 @@ impl Volume {
             version,
         }
     }
-}
-
-/// A volume size that the API server has refused.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RefusedGrowth {
-    pub bytes: u64,
-    /// The API server's message.
-    pub words: String,
-    pub at: Timestamp,
 }

@@ -3,13 +3,13 @@
 use crate::world::{self, World, m};
 use crds::cluster::VolumePolicy;
 use crds::conditions::get;
-use crds::status::{OperationKind, Step};
+use crds::status::{Health, OperationKind, Step};
 use crds::{ConditionType, MemberId, TaskStoreCluster};
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::actions::{Action, MemberAction, ObjectAction, PodAction, PodEnd, VolumeAction};
 use operator::jobs::{Plan, Waiting, Wanted, outdated};
-use operator::world::{Guard, Life, Owner, PeerHealth, Phase, PodPhase, Seen, VolumeState};
+use operator::world::{Guard, Life, Owner, Phase, PodPhase, Seen, VolumeState};
 
 /// Returns the plan without the parts that every plan has: recorded progress, and the next check of certificates.
 fn decided(world: &World) -> (Vec<Action>, Vec<Waiting>) {
@@ -199,7 +199,7 @@ fn one_that_is_elected_half_way_through_its_removal_hands_over_before_it_goes() 
 }
 
 /// Returns the operation that runs after the leader has reported this health of a voter for an hour.
-fn after_an_hour_of(health: PeerHealth) -> Option<OperationKind> {
+fn after_an_hour_of(health: Health) -> Option<OperationKind> {
     let mut world = World::at_rest(3);
     for _ in 0..2 {
         let mut seen = world.look().expect("there is a cluster");
@@ -220,14 +220,10 @@ fn after_an_hour_of(health: PeerHealth) -> Option<OperationKind> {
 #[test]
 fn a_voter_is_replaced_when_its_leader_cannot_reach_it_and_not_when_it_does_not_know() {
     assert_eq!(
-        after_an_hour_of(PeerHealth::Unreachable),
+        after_an_hour_of(Health::Unreachable),
         Some(OperationKind::Replace)
     );
-    for health in [
-        PeerHealth::Unknown,
-        PeerHealth::Lagging,
-        PeerHealth::CaughtUp,
-    ] {
+    for health in [Health::Unknown, Health::Lagging, Health::CaughtUp] {
         assert_eq!(after_an_hour_of(health), None, "{health:?}");
     }
 }
@@ -396,7 +392,7 @@ fn a_leader_that_reaches_no_quorum_is_not_believed() {
         .as_mut()
         .unwrap();
     for peer in report.raft.as_mut().unwrap().peers.values_mut() {
-        peer.health = PeerHealth::Unreachable;
+        peer.health = Health::Unreachable;
     }
     let plan = world.think(&seen);
     assert_eq!(

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use crate::world::{World, m};
 use crds::MemberId;
 use crds::cluster::VolumePolicy;
-use crds::status::{LogId, OperationKind, RecoveryOffer, Step};
+use crds::status::{Health, LogId, OperationKind, RecoveryOffer, Step};
 use operator::jobs::plan;
-use operator::world::{Life, PeerHealth, VolumeState};
+use operator::world::{Life, VolumeState};
 
 /// Returns a cluster in which all members except `left` run on nodes without power.
 fn without_majority(size: i32, left: &[MemberId]) -> World {
@@ -133,7 +133,7 @@ fn a_cut_off_leader_is_a_survivor_like_any_other() {
     let raft = raft.expect("it runs");
     raft.leads = true;
     let silent = operator::world::Peer {
-        health: PeerHealth::Unreachable,
+        health: Health::Unreachable,
         ready: false,
     };
     raft.peers = BTreeMap::from([(m(2), silent), (m(3), silent)]);

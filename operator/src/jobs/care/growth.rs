@@ -45,7 +45,7 @@ pub fn plan(draft: &mut Draft<'_>) {
 
 fn grow(draft: &mut Draft<'_>, volume: &Volume, bytes: u64, way_out: WayOut) {
     let refused = draft.observed.refused_growth.get(&volume.member);
-    if let Some(refused) = refused.filter(|refused| refused.bytes == bytes)
+    if let Some(refused) = refused.filter(|refused| refused.about == bytes)
         && !draft.has_come(refused.at + ASK_AGAIN)
     {
         return draft.wait(Waiting::GrowthRefused {

@@ -12,7 +12,7 @@ use operator::actions::{Action, BackupAction};
 use operator::world::backups::{
     About, Ask, Backup, Facts, Failure, Heard, Order, Pruned, Shipped, Verdict, Writing,
 };
-use operator::world::{DrillPod, Life, RefusedDrill};
+use operator::world::{DrillPod, Life};
 
 use super::effects::{Outcome, guarded};
 use super::raft::serves;
@@ -148,7 +148,7 @@ impl World {
                     .expect("it serves");
                 assert_eq!(lineage.cluster_id, identity.cluster_id);
                 if self.bucket.has_no_room_for_drills {
-                    self.objects.refused_drill = Some(RefusedDrill {
+                    self.objects.refused_drill = Some(operator::world::Refused {
                         about,
                         words: "exceeded quota".into(),
                         at: given,

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crds::MemberId;
 use crds::destination::Lineage;
-use crds::status::LogId;
+use crds::status::{Health, LogId};
 use operator::world::{
-    Filled, Life, Link, Member, Membership, Observed, Peer, PeerHealth, Phase, Pod, PodPhase,
+    Filled, Life, Link, Member, Membership, Observed, Peer, Phase, Pod, PodPhase,
     Raft as RaftReport, Reach, Report, Start,
 };
 
@@ -406,11 +406,11 @@ impl Raft {
                 .filter(|other| **other != pod.member)
                 .map(|other| {
                     let health = if !serves(objects, disks, *other) {
-                        PeerHealth::Unreachable
+                        Health::Unreachable
                     } else if self.slow.contains(other) {
-                        PeerHealth::Lagging
+                        Health::Lagging
                     } else {
-                        PeerHealth::CaughtUp
+                        Health::CaughtUp
                     };
                     (
                         *other,

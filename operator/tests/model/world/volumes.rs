@@ -4,7 +4,7 @@ use crds::{MemberId, quantity};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::observe::objects;
 use operator::resources;
-use operator::world::{RefusedGrowth, VolumeState};
+use operator::world::{self, VolumeState};
 
 use super::{Disk, World};
 
@@ -50,8 +50,8 @@ impl World {
 
     pub(super) fn grow_volume(&mut self, member: MemberId, size: &str, version: &str) -> Outcome {
         let bytes = quantity::units(&Quantity(size.to_owned())).expect("the spec is valid");
-        let refused = RefusedGrowth {
-            bytes,
+        let refused = world::Refused {
+            about: bytes,
             words: "the class does not expand volumes".into(),
             at: self.now,
         };
