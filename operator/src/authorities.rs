@@ -13,13 +13,14 @@
 //! When the key of a is lost, b follows in the same way. In the state [a, b], certificates that a has signed
 //! stay in use, and b signs only those that are missing or due.
 
-use crds::names;
 use crds::status::RotationStep;
+use crds::{TaskStoreCluster, names};
 use jiff::{SignedDuration, Timestamp};
 use taskstore_api::tls::{ClientTls, sha256_hex};
 use x509_parser::pem::Pem;
 
 use crate::certificates::{self, CertificateError, Pair};
+use crate::world::{Authority, Owner};
 
 /// The CAs, as the cluster's CA Secret stores them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,6 +76,26 @@ impl Authorities {
             ca_pem: self.bundle_pem(),
             cert_pem: leaf.certificate_pem,
             key_pem: leaf.key_pem,
+        })
+    }
+
+    /// Returns what decisions know of the CAs. `own_expires` is of the certificate that the operator shows to members.
+    pub fn facts(
+        &self,
+        cluster: &TaskStoreCluster,
+        cluster_id: &str,
+        owner: Owner,
+        own_expires: Timestamp,
+    ) -> Result<Authority, CertificateError> {
+        Ok(Authority {
+            cluster_id: cluster_id.to_owned(),
+            owner,
+            bundle: self.bundle_sha256(),
+            step: self.step(),
+            made_for: self.made_for.clone(),
+            expires: certificates::expires(self.signer.certificate_pem.as_bytes())?,
+            own_expires,
+            as_of: cluster.status.as_ref().and_then(|it| it.tls.clone()),
         })
     }
 

@@ -16,7 +16,7 @@ use crate::context::Held;
 use crate::error::Error;
 use crate::observe::objects::owner;
 use crate::resources::secret::{self, Leaf, entry};
-use crate::world::{Authority, Credentials, Owner, Start, VolumeState, identity};
+use crate::world::{Credentials, Owner, Start, VolumeState, identity};
 
 /// The error when another operator is changing the CA.
 const AUTHORITY_MOVED: Error = Error::Stale {
@@ -145,16 +145,7 @@ async fn take_up(scope: &Scope<'_>, stored: &Secret, held: Authorities) -> Resul
             now.checked_add(lives.leaf).unwrap_or(now),
         ),
     };
-    let authority = Authority {
-        cluster_id: scope.cluster_id.clone(),
-        owner: wanted_owner,
-        bundle: held.bundle_sha256(),
-        step: held.step(),
-        made_for: held.made_for.clone(),
-        expires: certificates::expires(held.signer.certificate_pem.as_bytes())?,
-        own_expires,
-        as_of: scope.cluster.status.as_ref().and_then(|it| it.tls.clone()),
-    };
+    let authority = held.facts(scope.cluster, &scope.cluster_id, wanted_owner, own_expires)?;
     scope.held(|known| {
         if known.authorities.as_ref() != Some(&held) {
             known.facts = Credentials::default();
@@ -239,13 +230,10 @@ async fn ensure_leaf(scope: &Scope<'_>, leaf: Leaf) -> Result<(), Error> {
     };
     let found = read(scope, &leaf.secret(cluster)).await?;
     let owner = found.as_ref().map(|found| scope.owner(found)).transpose()?;
-    let good = found.as_ref().and_then(|found| {
-        let pair = leaf.read(found)?;
-        let pem = pair.certificate_pem.as_bytes();
-        let expires = certificates::expires(pem).ok()?;
-        let is_good =
-            expires - lives.renew_before > now && needed.is_subset(&certificates::names_of(pem));
-        is_good.then_some((pair, expires))
+    let good = found.as_ref().and_then(|found| leaf.read(found));
+    let good = good.filter(|(pair, expires)| {
+        let names = certificates::names_of(pair.certificate_pem.as_bytes());
+        *expires - lives.renew_before > now && needed.is_subset(&names)
     });
     // A Secret without an owner would outlive the cluster, so it is written again.
     let bundle = found
@@ -268,16 +256,7 @@ async fn ensure_leaf(scope: &Scope<'_>, leaf: Leaf) -> Result<(), Error> {
             (pair, expires)
         }
     };
-    scope.held(|held| match leaf {
-        Leaf::Client => {
-            held.facts.client_expires = Some(expires);
-            held.facts.client_names = certificates::names_of(pair.certificate_pem.as_bytes());
-        }
-        Leaf::Member(member) => {
-            held.facts.member_expires.insert(member, expires);
-            held.facts.withdrawn.remove(&member);
-        }
-    });
+    scope.held(|held| leaf.note(&mut held.facts, &pair, expires));
     Ok(())
 }
 

@@ -11,19 +11,19 @@ use crds::MemberId;
 use crds::names::{self, label};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
+use kube::ResourceExt;
 use kube::api::ListParams;
 use kube::runtime::reflector;
 
 use super::Place;
 use super::reach::Reach;
-use crate::certificates;
 use crate::clients::objects::{Namespaced, listed};
 use crate::clients::streams;
 use crate::observe::objects::owner;
 use crate::observe::{Cache, Caches, Nodes, OfCluster, Packed, observe};
-use crate::resources::secret::{self, entry};
+use crate::resources::secret::{self, Leaf, entry};
 use crate::world::{
-    Authority, Credentials, Link, Member, Observed, PodPhase, Report, VolumeState, identity, uid,
+    Credentials, Link, Member, Observed, PodPhase, Report, VolumeState, identity, uid,
 };
 
 pub async fn look(place: &Place) -> Result<Observed> {
@@ -115,51 +115,24 @@ async fn credentials(place: &Place, objects: &Observed) -> Result<Credentials> {
     let Some((stored, authority)) = stored else {
         return Ok(known);
     };
-    let ca_pem = Some(stored.bundle_pem());
-    let labels = authority.metadata.labels.clone().unwrap_or_default();
-    if let Some(cluster_id) = labels.get(label::CLUSTER_ID) {
-        let status = place.cluster.status.as_ref();
-        known.authority = Some(Authority {
-            cluster_id: cluster_id.clone(),
-            owner: owner(&authority.metadata, uid(&place.cluster)),
-            bundle: stored.bundle_sha256(),
-            step: stored.step(),
-            made_for: stored.made_for.clone(),
-            expires: certificates::expires(stored.signer.certificate_pem.as_bytes())?,
-            // The operator's own certificate exists only in its memory, so this one never counts as due.
-            own_expires: Timestamp::MAX,
-            as_of: status.and_then(|status| status.tls.clone()),
-        });
-    }
-    let leaf = |found: &Secret, certificate: &str| -> Option<(Vec<u8>, Timestamp)> {
-        if entry(found, secret::CA_CERTIFICATE) != ca_pem {
-            return None;
-        }
-        let pem = entry(found, certificate)?.into_bytes();
-        let expires = certificates::expires(&pem).ok()?;
-        Some((pem, expires))
-    };
-    let client = read(place, &names::client_secret(place.name())).await?;
-    let client = client.and_then(|found| leaf(&found, secret::CLIENT_CERTIFICATE));
-    if let Some((pem, expires)) = client {
-        known.client_expires = Some(expires);
-        known.client_names = certificates::names_of(&pem);
+    let cluster = &place.cluster;
+    if let Some(cluster_id) = authority.labels().get(label::CLUSTER_ID) {
+        let owner = owner(&authority.metadata, uid(cluster));
+        // The operator's own certificate exists only in its memory, so this one never counts as due.
+        known.authority = Some(stored.facts(cluster, cluster_id, owner, Timestamp::MAX)?);
     }
     let volumes = objects.volumes.values();
-    let retired = volumes.clone().filter(|v| v.state == VolumeState::Retired);
-    let retired: BTreeSet<MemberId> = retired.map(|volume| volume.member).collect();
     let pods = objects.pods.values().map(|pod| pod.member);
-    let members: BTreeSet<MemberId> = volumes.map(|v| v.member).chain(pods).collect();
-    for member in members {
-        let found = read(place, &names::member_secret(place.name(), member)).await?;
-        match found.and_then(|found| leaf(&found, secret::PEER_CERTIFICATE)) {
-            Some((_, expires)) => {
-                known.member_expires.insert(member, expires);
-            }
-            None if retired.contains(&member) => {
-                known.withdrawn.insert(member);
-            }
-            None => {}
+    let members: BTreeSet<MemberId> = volumes.clone().map(|it| it.member).chain(pods).collect();
+    let retired = volumes.filter(|volume| volume.state == VolumeState::Retired);
+    // Their certificates count as deleted, unless one is found below.
+    known.withdrawn = retired.map(|volume| volume.member).collect();
+    for leaf in members.into_iter().map(Leaf::Member).chain([Leaf::Client]) {
+        if let Some(found) = read(place, &leaf.secret(cluster)).await?
+            && entry(&found, secret::CA_CERTIFICATE) == Some(stored.bundle_pem())
+            && let Some((pair, expires)) = leaf.read(&found)
+        {
+            leaf.note(&mut known, &pair, expires);
         }
     }
     Ok(known)

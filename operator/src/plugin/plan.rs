@@ -1,12 +1,15 @@
 //! Implements `kubectl taskstore plan`: shows what the operator would do next and what it waits for, computed
 //! with the operator's own `plan`.
 
+use std::collections::BTreeSet;
+
 use anyhow::Result;
 use crds::conditions::get;
 use crds::status::Operation;
 use crds::validate::obstacles;
-use crds::{ConditionType, Reason, TaskStoreCluster, Violation};
+use crds::{ConditionType, Reason, TaskStoreCluster};
 use jiff::Timestamp;
+use serde_json::{Map, Value, json};
 
 use super::Place;
 use super::look::look;
@@ -14,12 +17,14 @@ use crate::jobs::{Plan, plan};
 use crate::world::{clock, list};
 
 pub async fn run(place: &Place) -> Result<String> {
-    let violations = obstacles(&place.cluster);
-    if !violations.is_empty() {
-        return Ok(refused(&violations));
+    let broken = obstacles(&place.cluster).into_iter();
+    let broken = broken.map(|one| format!("{}: {}", one.field, one.message));
+    let mut refused: Vec<String> = broken.collect();
+    if refused.is_empty() {
+        refused.extend(template_refused(&place.cluster).map(str::to_owned));
     }
-    if let Some(words) = template_refused(&place.cluster) {
-        return Ok(format!("{UNTIL_CORRECTED}:\n  {words}\n"));
+    if !refused.is_empty() {
+        return Ok(format!("{UNTIL_CORRECTED}:\n  {}\n", refused.join("\n  ")));
     }
     let observed = look(place).await?;
     let plan = plan(&place.cluster, &observed, Timestamp::now());
@@ -28,14 +33,6 @@ pub async fn run(place: &Place) -> Result<String> {
 
 const UNTIL_CORRECTED: &str =
     "Until the spec is corrected, the operator keeps the members as the last good spec asked";
-
-fn refused(violations: &[Violation]) -> String {
-    let mut text = format!("{UNTIL_CORRECTED}:\n");
-    for violation in violations {
-        text.push_str(&format!("  {}: {}\n", violation.field, violation.message));
-    }
-    text
-}
 
 /// Returns why the operator refuses the pod of this spec, if it does. Only the operator does the dry run that
 /// finds this out, so its condition is quoted.
@@ -91,51 +88,17 @@ pub fn words(cluster: &TaskStoreCluster, plan: &Plan) -> String {
 
 /// Returns one line for each recorded field that changes.
 fn news(cluster: &TaskStoreCluster, plan: &Plan) -> Vec<String> {
-    let (before, after) = (cluster.status.clone().unwrap_or_default(), &plan.progress);
-    let mut lines = Vec::new();
-    if before.identity != after.identity {
-        lines.push(match &after.identity {
-            Some(known) => {
-                let (id, incarnation) = (&known.cluster_id, known.incarnation);
-                let founders = list(&known.founders);
-                let more = if known.initialized {
-                    ", initialized"
-                } else {
-                    ""
-                };
-                format!(
-                    "identity: cluster {id}, incarnation {incarnation}, founders {founders}{more}"
-                )
-            }
-            None => "identity: none".to_owned(),
-        });
-    }
-    if before.operation != after.operation {
-        lines.push(match &after.operation {
-            Some(operation) => format!("operation: {}", self::operation(operation)),
-            None => "operation: none, it is done".to_owned(),
-        });
-    }
-    if before.membership != after.membership {
-        let voters = after.membership.as_ref().map(|known| list(&known.voters));
-        lines.push(format!("membership: voters {}", voters.unwrap_or_default()));
-    }
-    let recovery = match after.recovery {
-        Some(_) => "recovery: the survivors of a lost majority",
-        None => "recovery: none",
-    };
-    #[rustfmt::skip]
-    let others = [
-        (before.replacements != after.replacements, "replacements: one more member is being replaced"),
-        (before.spread_failed_at != after.spread_failed_at, "spreadFailedAt: voters stay on one node for another day"),
-        (before.recovery != after.recovery, recovery),
-        (before.backup != after.backup, "backup: progress of the schedule, log shipping and drills"),
-        (before.tls != after.tls, "tls: progress of the CA rotation"),
-        (before.restored != after.restored, "restored: what the cluster began with"),
-    ];
-    let others = others.into_iter().filter(|(has_changed, _)| *has_changed);
-    lines.extend(others.map(|(_, line)| line.to_owned()));
-    lines
+    let before = json!(cluster.status.clone().unwrap_or_default());
+    let after = json!(plan.progress);
+    let fields = [&before, &after].into_iter().filter_map(Value::as_object);
+    let fields: BTreeSet<&String> = fields.flat_map(Map::keys).collect();
+    let changed = fields.into_iter().filter(|it| before[it] != after[it]);
+    let lines = changed.map(|field| match &plan.progress.operation {
+        Some(known) if field == "operation" => format!("{field}: {}", operation(known)),
+        _ if after[field].is_null() => format!("{field}: none"),
+        _ => format!("{field}: {}", after[field]),
+    });
+    lines.collect()
 }
 
 /// Formats an operation, like `ScaleOut, step CatchUp, m4,m5, since …`.

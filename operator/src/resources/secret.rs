@@ -2,14 +2,15 @@
 
 use crds::names::{self, annotation, label};
 use crds::{MemberId, TaskStoreCluster};
+use jiff::Timestamp;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::{metadata, owner_of_data, texts};
 use crate::authorities::{Authorities, Other};
-use crate::certificates::Pair;
-use crate::world::{Key, cluster_name, key};
+use crate::certificates::{self, Pair};
+use crate::world::{Credentials, Key, cluster_name, key};
 
 pub const CA_CERTIFICATE: &str = "ca.crt";
 /// Entries with the CA and its key.
@@ -93,8 +94,25 @@ impl Leaf {
         }
     }
 
-    pub fn read(self, found: &Secret) -> Option<Pair> {
-        pair(found, self.entries())
+    /// Returns the certificate with its key, and when it expires.
+    pub fn read(self, found: &Secret) -> Option<(Pair, Timestamp)> {
+        let pair = pair(found, self.entries())?;
+        let expires = certificates::expires(pair.certificate_pem.as_bytes()).ok()?;
+        Some((pair, expires))
+    }
+
+    /// Notes that the Secret holds this certificate.
+    pub fn note(self, known: &mut Credentials, pair: &Pair, expires: Timestamp) {
+        match self {
+            Self::Client => {
+                known.client_expires = Some(expires);
+                known.client_names = certificates::names_of(pair.certificate_pem.as_bytes());
+            }
+            Self::Member(member) => {
+                known.member_expires.insert(member, expires);
+                known.withdrawn.remove(&member);
+            }
+        }
     }
 
     /// Builds the Secret: the certificate with its key, beside all CAs that are trusted now.
