@@ -144,6 +144,22 @@ impl<'a> Draft<'a> {
         }
     }
 
+    /// Records which store this cluster is. Its founders tell the incarnation.
+    pub fn note_identity(&mut self, cluster_id: &str, founders: Vec<MemberId>, initialized: bool) {
+        self.plan.progress.identity = Some(Identity {
+            cluster_id: cluster_id.to_owned(),
+            incarnation: founders.first().map_or(1, |first| first.incarnation()),
+            founders,
+            initialized,
+        });
+    }
+
+    /// Whether a change of the members is half done.
+    pub fn is_changing(&self) -> bool {
+        let membership = self.leader.map(|leader| &leader.raft.membership);
+        membership.is_some_and(|known| known.is_joint() || !known.learners.is_empty())
+    }
+
     pub fn replicas(&self) -> usize {
         usize::try_from(self.cluster.spec.replicas).unwrap_or(1)
     }

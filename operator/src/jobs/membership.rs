@@ -39,7 +39,7 @@ pub fn plan(draft: &mut Draft<'_>) {
                 review(draft, &change);
             }
         }
-        None if !membership.learners.is_empty() => {}
+        None if draft.is_changing() => {}
         None if draft.replicas() == membership.voters.len() => replace::begin(draft, &leader),
         None => scale::begin(draft, &leader),
     }

@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 
 use crds::MemberId;
-use crds::status::{Identity, OperationKind};
+use crds::status::OperationKind;
 
 use crate::jobs::begin::{bootstrap, claims};
 use crate::jobs::care::healing;
@@ -97,14 +97,8 @@ fn decide(draft: &mut Draft<'_>, cluster_id: &str, reports: &[(MemberId, &Report
     }
     let set: BTreeSet<MemberId> = configurations.flat_map(|known| known.members()).collect();
     let founders: Vec<MemberId> = set.intersection(&undamaged).copied().collect();
-    let incarnation = founders.first().map_or(1, |member| member.incarnation());
     draft.begin(OperationKind::Adopt, AdoptStep::Start, founders.clone());
-    draft.plan.progress.identity = Some(Identity {
-        cluster_id: cluster_id.to_owned(),
-        incarnation,
-        founders,
-        initialized: true,
-    });
+    draft.note_identity(cluster_id, founders, true);
     draft.plan.progress.membership = Some(committed.unwrap_or(newest).to_status());
 }
 
@@ -124,5 +118,5 @@ fn first_set(draft: &mut Draft<'_>, cluster_id: &str, reports: &[(MemberId, &Rep
         return draft.wait(Waiting::NothingToAdopt);
     }
     let founders = reports.iter().map(|(member, _)| *member);
-    bootstrap::begin(draft, cluster_id.to_owned(), founders.collect());
+    bootstrap::begin(draft, cluster_id, founders.collect());
 }

@@ -2,7 +2,7 @@
 //! A retry uses the same set.
 
 use crds::MemberId;
-use crds::status::{Identity, OperationKind};
+use crds::status::OperationKind;
 
 use crate::actions::{MemberAction, VolumeAction};
 use crate::jobs::care::access;
@@ -12,18 +12,13 @@ use crate::jobs::waiting::Waiting;
 use crate::world::{Phase, VolumeState};
 
 /// Decides the first voters of a store.
-pub fn begin(draft: &mut Draft<'_>, cluster_id: String, founders: Vec<MemberId>) {
+pub fn begin(draft: &mut Draft<'_>, cluster_id: &str, founders: Vec<MemberId>) {
     draft.begin(
         OperationKind::Bootstrap,
         BootstrapStep::Format,
         founders.clone(),
     );
-    draft.plan.progress.identity = Some(Identity {
-        cluster_id,
-        incarnation: founders.first().map_or(1, |first| first.incarnation()),
-        founders,
-        initialized: false,
-    });
+    draft.note_identity(cluster_id, founders, false);
 }
 
 pub fn plan(draft: &mut Draft<'_>) {

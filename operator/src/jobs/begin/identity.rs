@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use crds::MemberId;
-use crds::status::{Identity, OperationKind};
+use crds::status::OperationKind;
 
 use crate::jobs::begin::{FIRST_INCARNATION, adoption, bootstrap, claims};
 use crate::jobs::care::{healing, objects};
@@ -71,10 +71,10 @@ pub fn plan(draft: &mut Draft<'_>) {
         match draft.cluster.spec.restored_by {
             Some(_) => restore::resume(draft, &cluster_id, first),
             // No volume was ever stamped, so no configuration exists anywhere, and the same founders begin again.
-            None => from_number(draft, cluster_id, incarnation, first.number()),
+            None => from_number(draft, &cluster_id, incarnation, first.number()),
         }
     } else if someone_serves {
-        ask(draft, cluster_id);
+        ask(draft, &cluster_id);
     } else if draft.is_operation(OperationKind::Adopt) {
         objects::plan(draft, &cluster_id);
         adoption::plan(draft, &cluster_id, &members);
@@ -86,19 +86,23 @@ pub fn plan(draft: &mut Draft<'_>) {
 /// Decides the identity of a new cluster. Its id is the UID of the cluster object, so two operators cannot
 /// choose different ones. Member numbers start above those of all volumes that still carry the cluster's name.
 fn found(draft: &mut Draft<'_>) {
-    let (cluster_id, first) = (uid(draft.cluster).to_owned(), draft.next_number());
-    from_number(draft, cluster_id, FIRST_INCARNATION, first);
+    from_number(
+        draft,
+        uid(draft.cluster),
+        FIRST_INCARNATION,
+        draft.next_number(),
+    );
 }
 
 /// Begins with as many founders as the spec asks for, numbered from the first one.
-fn from_number(draft: &mut Draft<'_>, cluster_id: String, incarnation: u16, first: u32) {
+fn from_number(draft: &mut Draft<'_>, cluster_id: &str, incarnation: u16, first: u32) {
     let count = u32::try_from(draft.replicas()).unwrap_or(1);
     let founders = (first..first + count).map(|number| MemberId::new(incarnation, number));
     bootstrap::begin(draft, cluster_id, founders.collect());
 }
 
 /// Asks the leader of the members that run who belongs to the store, and stops nothing.
-fn ask(draft: &mut Draft<'_>, cluster_id: String) {
+fn ask(draft: &mut Draft<'_>, cluster_id: &str) {
     let Some(leader) = draft.leader else {
         draft.wait(Waiting::LostStatusWithoutLeader);
         for pod in draft.observed.pods.values() {
@@ -106,16 +110,11 @@ fn ask(draft: &mut Draft<'_>, cluster_id: String) {
                 healing::clear(draft, pod);
             }
         }
-        return objects::plan(draft, &cluster_id);
+        return objects::plan(draft, cluster_id);
     };
-    let membership = &leader.raft.membership;
-    draft.plan.progress.identity = Some(Identity {
-        cluster_id,
-        incarnation: leader.id.incarnation(),
-        founders: membership.voters.iter().copied().collect(),
-        initialized: true,
-    });
-    draft.plan.progress.membership = Some(membership.to_status());
+    let voters = leader.raft.membership.voters.iter().copied();
+    draft.note_identity(cluster_id, voters.collect(), true);
+    draft.note_membership();
 }
 
 /// Returns whether pods or volumes of an earlier cluster of this name are still being removed. Nothing is

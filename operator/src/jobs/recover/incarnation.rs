@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crds::MemberId;
-use crds::status::{Identity, Membership};
+use crds::status::Membership;
 
 use crate::actions::{PodAction, PodEnd, VolumeAction};
 use crate::jobs::draft::Draft;
@@ -49,12 +49,7 @@ pub fn are_read(draft: &mut Draft<'_>, these: impl Fn(MemberId) -> bool) -> bool
 
 /// Records the new incarnation of a store, with the new member as its only voter.
 pub fn raise(draft: &mut Draft<'_>, cluster_id: &str, new: MemberId) {
-    draft.plan.progress.identity = Some(Identity {
-        cluster_id: cluster_id.to_owned(),
-        incarnation: new.incarnation(),
-        founders: vec![new],
-        initialized: true,
-    });
+    draft.note_identity(cluster_id, vec![new], true);
     draft.plan.progress.membership = Some(Membership {
         voters: vec![new],
         ..Membership::default()

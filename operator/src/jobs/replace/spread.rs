@@ -61,8 +61,7 @@ fn is_all_well(draft: &Draft<'_>, leader: &Leader<'_>) -> bool {
             && draft.loss(leader, *voter).is_none()
             && draft.observed.is_ready(*voter)
     };
-    !membership.is_joint()
-        && membership.learners.is_empty()
+    !draft.is_changing()
         && membership.voters.len() == draft.replicas()
         && membership.voters.iter().all(is_well)
         && outdated(draft.cluster, draft.observed).is_empty()

@@ -47,10 +47,7 @@ pub fn plan(draft: &mut Draft<'_>) {
         return review(draft, member);
     }
     // Half-done changes of the members come before a rollout.
-    let is_changing = draft.leader.is_some_and(|leader| {
-        leader.raft.membership.is_joint() || !leader.raft.membership.learners.is_empty()
-    });
-    if draft.operation().is_some() || is_changing {
+    if draft.operation().is_some() || draft.is_changing() {
         return;
     }
     match turn(draft) {

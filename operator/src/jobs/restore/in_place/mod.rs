@@ -155,9 +155,7 @@ fn obstacle(draft: &Draft<'_>) -> Option<String> {
              is in the bucket now"
         ));
     }
-    let is_changing = draft.leader.is_some_and(|leader| {
-        leader.raft.membership.is_joint() || !leader.raft.membership.learners.is_empty()
-    });
+    let is_changing = draft.is_changing();
     is_changing.then(|| "waits for a change of the cluster's members to end".into())
 }
 
