@@ -35,6 +35,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
+use crate::backoff::backoff;
 use crate::clients::api_server::watching;
 use crate::clients::objects::{Namespaced, within};
 use crate::context::Context;
@@ -343,7 +344,7 @@ async fn work(
     let on_error = |cluster: Arc<TaskStoreCluster>, error: &Error, ctx: Arc<Context>| {
         let wait = ctx.held(&key(&cluster), |held| {
             held.failures = held.failures.saturating_add(1);
-            backoff(held.failures)
+            backoff(held.failures, BACKOFF_MIN, BACKOFF_MAX)
         });
         warn!(cluster = %cluster.name_any(), %error, retry_ms = wait.as_millis(), "pass failed");
         Requeue::requeue(wait)
@@ -383,12 +384,4 @@ async fn clear_up(ctx: Arc<Context>, area: Area, key: Key) {
         tokio::time::sleep(wait).await;
         let _ = area.waker.send(cluster).await;
     }
-}
-
-/// Returns the wait after a number of failures. It doubles from `BACKOFF_MIN` to `BACKOFF_MAX`, with jitter
-/// so that many clusters do not retry at the same moment.
-fn backoff(failures: u32) -> Duration {
-    let doubled = BACKOFF_MIN.saturating_mul(1 << failures.saturating_sub(1).min(16));
-    let jitter = 0.75 + fastrand::f64() / 2.0;
-    doubled.min(BACKOFF_MAX).mul_f64(jitter)
 }

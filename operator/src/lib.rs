@@ -27,6 +27,7 @@
 pub mod actions;
 pub mod apply;
 pub mod authorities;
+mod backoff;
 pub mod by_cluster;
 pub mod certificates;
 pub mod clients;

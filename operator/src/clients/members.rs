@@ -24,6 +24,7 @@ use tracing::debug;
 
 use super::calls::{DIAL_TIMEOUT, dial, within};
 use super::streams::Target;
+use crate::backoff::backoff;
 use crate::by_cluster::ByCluster;
 use crate::world::{Key, Link, Member, Report};
 
@@ -200,34 +201,29 @@ impl Members {
 
 /// Connects to a member and follows its status stream, again and again, until the task is aborted.
 async fn follow(members: Members, key: Key, member: MemberId, target: Target) {
-    let mut backoff = BACKOFF_MIN;
+    let mut failures = 0_u32;
     while let Some(tls) = members.clusters.with(&key, |cluster| cluster.tls.clone()) {
-        let mut has_spoken = false;
         // Boxed, so that its memory is freed before the stream opens.
         let ended = match Box::pin(dial(&target, tls)).await {
-            Ok(client) => listen(&members, &key, member, client, &mut has_spoken).await,
+            Ok(client) => listen(&members, &key, member, client, &mut failures).await,
             Err(error) => Err(error),
         };
         if let Err(error) = ended {
             debug!(address = %target.address, %error, "member not heard");
         }
-        if has_spoken {
-            backoff = BACKOFF_MIN;
-        }
         members.lost(&key, member).await;
-        let jitter = 0.75 + fastrand::f64() / 2.0;
-        tokio::time::sleep(backoff.mul_f64(jitter)).await;
-        backoff = (backoff * 2).min(BACKOFF_MAX);
+        failures = failures.saturating_add(1);
+        tokio::time::sleep(backoff(failures, BACKOFF_MIN, BACKOFF_MAX)).await;
     }
 }
 
-/// Follows one status stream to its end, and notes whether the member has sent anything.
+/// Follows one status stream to its end, and forgets earlier failures once the member has sent anything.
 async fn listen(
     members: &Members,
     key: &Key,
     member: MemberId,
     mut client: admin::Client,
-    has_spoken: &mut bool,
+    failures: &mut u32,
 ) -> Result<(), Status> {
     let opened = client.watch_status(v1::WatchStatusRequest {});
     let mut stream = within(DIAL_TIMEOUT, opened).await?.into_inner();
@@ -238,7 +234,7 @@ async fn listen(
     });
     let (mut unknown_key, mut key_since) = (String::new(), None::<Instant>);
     while let Some(status) = within(SILENCE_MAX, stream.message()).await? {
-        *has_spoken = true;
+        *failures = 0;
         let mut report = Box::new(Report::read(&status));
         if report.unknown_key != unknown_key
             && key_since.is_none_or(|since| since.elapsed() >= KEY_PAUSE)

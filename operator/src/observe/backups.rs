@@ -5,8 +5,8 @@ use std::sync::Arc;
 use crds::{TaskStoreBackup, TaskStoreCluster, TaskStoreRestore};
 use kube::ResourceExt;
 
-use crate::world::backups::{Backup, Orders};
-use crate::world::{Backups, Life};
+use super::objects::life;
+use crate::world::backups::{Backup, Backups, Orders};
 
 impl Backups {
     /// Collects a cluster's backups from those of its namespace, and what restores read of them. `restores`
@@ -40,10 +40,7 @@ pub fn backup(object: &TaskStoreBackup) -> Option<Backup> {
         version: meta.resource_version.clone()?,
         created: meta.creation_timestamp.as_ref()?.0,
         generation: meta.generation,
-        life: match meta.deletion_timestamp {
-            Some(_) => Life::Deleting,
-            None => Life::Present,
-        },
+        life: life(meta),
         status: object.status.clone().unwrap_or_default(),
     })
 }

@@ -11,6 +11,7 @@ use serde::Deserialize;
 
 use super::objects::{life, owner, trouble_of};
 use crate::resources::drill::CONTAINER;
+use crate::world::backups::interrupted;
 use crate::world::{DrillPod, Owner};
 
 /// The report that the drill writes as its container's termination message.
@@ -88,15 +89,7 @@ fn ended(about: &str, created: Option<&Time>, status: &core::PodStatus) -> Drill
         .or(created);
     let message = ended.and_then(|ended| ended.message.as_deref());
     let report = message.and_then(|message| serde_json::from_str(message).ok());
-    let drill = Drill {
-        ended_at: at.cloned().unwrap_or(Time(Timestamp::UNIX_EPOCH)),
-        about: about.to_owned(),
-        outcome: DrillOutcome::Interrupted,
-        message: None,
-        restorable: None,
-        compared: None,
-        gap: None,
-    };
+    let drill = interrupted(at.map_or(Timestamp::UNIX_EPOCH, |at| at.0), about, None);
     match report {
         Some(Report::Drilled(drilled)) => Drill {
             outcome: DrillOutcome::Passed,

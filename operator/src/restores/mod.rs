@@ -21,6 +21,7 @@ use crds::{TaskStoreBackup, TaskStoreCluster, TaskStoreRestore};
 use futures::{StreamExt, stream};
 use jiff::Timestamp;
 use kube::api::{ApiResource, DynamicObject, PostParams};
+use kube::core::Status;
 use kube::runtime::Controller;
 use kube::runtime::controller::Action as Requeue;
 use kube::runtime::reflector::ObjectRef;
@@ -83,9 +84,12 @@ pub async fn reconcile(
     let mut next = next(&restore, &found, now);
     if next.makes_cluster {
         match make_cluster(&ctx, &restore).await? {
-            Made::Yes => {}
-            Made::Refused(words) => next::fail(&mut next.status, now, words),
-            Made::NotNow(words) => next.status.message = Some(shortened(words)),
+            None => {}
+            // A user can change a quota, a policy or a right, so the creation is tried again.
+            Some(refusal) if refusal.is_forbidden() => {
+                next.status.message = Some(shortened(refusal.message))
+            }
+            Some(refusal) => next::fail(&mut next.status, now, refusal.message),
         }
     }
     next.status = next.status.told(restore.metadata.generation, now);
@@ -124,17 +128,8 @@ async fn find(ctx: &Context, restore: &TaskStoreRestore) -> Result<Found, Error>
     })
 }
 
-/// The API server's answer to the creation of a cluster.
-enum Made {
-    Yes,
-    /// The cluster can never be created like this, so the restore fails.
-    Refused(String),
-    /// A quota, a policy or a missing right is in the way. A user can change that, so the creation is
-    /// retried.
-    NotNow(String),
-}
-
-async fn make_cluster(ctx: &Context, restore: &TaskStoreRestore) -> Result<Made, Error> {
+/// Creates the cluster. Returns the API server's refusal, if there is one.
+async fn make_cluster(ctx: &Context, restore: &TaskStoreRestore) -> Result<Option<Status>, Error> {
     let kind = ApiResource::erase::<TaskStoreCluster>(&());
     let namespace = restore.namespace().unwrap_or_default();
     let wanted = &restore.spec.cluster;
@@ -151,15 +146,12 @@ async fn make_cluster(ctx: &Context, restore: &TaskStoreRestore) -> Result<Made,
     match clusters.create(&PostParams::default(), &cluster).await {
         Ok(_) => {
             info!(namespace, cluster = wanted.name, restore = %restore.name_any(), "cluster made");
-            Ok(Made::Yes)
+            Ok(None)
         }
         // The next pass checks whether this restore made the existing cluster.
-        Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(Made::Yes),
-        Err(kube::Error::Api(status)) if status.is_invalid() || status.code == 400 => {
-            Ok(Made::Refused(status.message.clone()))
-        }
-        Err(kube::Error::Api(status)) if status.is_forbidden() => {
-            Ok(Made::NotNow(status.message.clone()))
+        Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(None),
+        Err(kube::Error::Api(status)) if matches!(status.code, 400 | 403 | 422) => {
+            Ok(Some(*status))
         }
         Err(error) => Err(kubernetes("cluster made")(error)),
     }

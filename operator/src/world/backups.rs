@@ -7,7 +7,7 @@ use crds::MemberId;
 use crds::backup::{BackupPhase, TaskStoreBackupStatus};
 use crds::backup_policy::Keep;
 use crds::destination::Lineage;
-use crds::status::{Drill, LogId};
+use crds::status::{Drill, DrillOutcome, LogId, whole_seconds};
 use jiff::Timestamp;
 
 use super::object::Life;
@@ -225,4 +225,17 @@ pub struct DrillPod {
     pub pending: Option<String>,
     /// How the drill has ended. Absent while it runs.
     pub end: Option<Drill>,
+}
+
+/// Returns the result of a drill that has shown nothing.
+pub fn interrupted(at: Timestamp, about: &str, message: Option<String>) -> Drill {
+    Drill {
+        ended_at: whole_seconds(at.as_millisecond()),
+        about: about.to_owned(),
+        outcome: DrillOutcome::Interrupted,
+        message,
+        restorable: None,
+        compared: None,
+        gap: None,
+    }
 }

@@ -3,7 +3,7 @@
 
 use crds::backup::TaskStoreBackupStatus;
 use crds::conditions::shortened;
-use crds::status::{Drill, DrillOutcome, is_over, whole_seconds};
+use crds::status::{Drill, DrillOutcome, is_over};
 use crds::{Reason, duration};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -12,7 +12,7 @@ use crate::actions::{Action, BackupAction};
 use crate::jobs::backups::scope::{Scope, note, open};
 use crate::jobs::draft::Draft;
 use crate::jobs::reports::{Said, no, unknown, yes};
-use crate::world::backups::{Backup, Heard};
+use crate::world::backups::{Backup, Heard, interrupted};
 use crate::world::{DrillPod, Life, clock};
 
 /// Longest interval after a drill that did not pass, because somebody may have repaired the bucket.
@@ -132,19 +132,7 @@ fn never_started(draft: &mut Draft<'_>, pod: &DrillPod) -> Option<Drill> {
     let patience = pod.created + START_PATIENCE;
     let words = format!("its pod did not start: {words}");
     let has_failed = draft.has_come(patience);
-    has_failed.then(|| interrupted(patience, &pod.about, words))
-}
-
-fn interrupted(at: Timestamp, about: &str, words: String) -> Drill {
-    Drill {
-        ended_at: whole_seconds(at.as_millisecond()),
-        about: about.to_owned(),
-        outcome: DrillOutcome::Interrupted,
-        message: Some(words),
-        restorable: None,
-        compared: None,
-        gap: None,
-    }
+    has_failed.then(|| interrupted(patience, &pod.about, Some(words)))
 }
 
 fn delete(draft: &mut Draft<'_>, pod: &DrillPod) {
@@ -168,7 +156,7 @@ fn begin(draft: &mut Draft<'_>, scope: &Scope<'_>) {
         return;
     }
     if let Some(refused) = &observed.refused_drill {
-        let drill = interrupted(refused.at, &scope.place, refused.words.clone());
+        let drill = interrupted(refused.at, &scope.place, Some(refused.words.clone()));
         let last = draft.plan.backup().last_drill;
         let is_news = last.is_none_or(|last| last.ended_at < drill.ended_at);
         if is_news && refused.about == scope.place {
