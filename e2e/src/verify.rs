@@ -73,6 +73,7 @@ fn parts() -> Vec<Part> {
         "test" "all tests that need no cluster" => test;
         "python" "the Python package: lints, types, tests and its page" => |_| python::check();
         "azure" "backups in Azure's storage, which its emulator plays" => |_| azure();
+        "upgrade" "a rolling update under load, from the earlier program that TASKSTORE_EARLIER names" => |_| upgrade();
         "workflow" "the workflow that publishes a release" => |_| workflow();
         "charts" "charts lint and render, also to charts/install.yaml" => |_| charts();
         "images" "both images hold one file and do not run as root; with --all, they are small" => image_contents;
@@ -167,6 +168,15 @@ async fn azure() -> Result<()> {
     test.args(["--", "--ignored", "azure::"])
         .env("TASKSTORE_AZURITE", emulator);
     succeeded(&mut test).await
+}
+
+async fn upgrade() -> Result<()> {
+    if std::env::var_os("TASKSTORE_EARLIER").is_none() {
+        say("left out: TASKSTORE_EARLIER names no `taskstore` of an earlier release");
+        return Ok(());
+    }
+    let mut test = cargo(&["quick-test", "--workspace", "--test", "members"]);
+    succeeded(test.args(["--", "--ignored", "upgrade::"])).await
 }
 
 async fn workflow() -> Result<()> {

@@ -20,7 +20,7 @@ async fn settle(client: &TaskStoreClient, count: usize) {
     }
 }
 
-async fn stats(client: &TaskStoreClient) -> (u64, u64) {
+pub async fn stats(client: &TaskStoreClient) -> (u64, u64) {
     let request = v1::QueueStatsRequest {
         namespace: "shop".into(),
         queue: "mail".into(),

@@ -4,7 +4,7 @@
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::net::Ipv4Addr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
@@ -217,8 +217,13 @@ impl Cluster {
 
     /// Starts the member with a program that plays the next version.
     pub fn start_next_version(&mut self, index: usize) {
+        let program = env!("CARGO_BIN_EXE_taskstore-next-version");
+        self.start_program(index, Path::new(program));
+    }
+
+    pub fn start_program(&mut self, index: usize, program: &Path) {
         let member = &self.members[index];
-        let mut command = Command::new(env!("CARGO_BIN_EXE_taskstore-next-version"));
+        let mut command = Command::new(program);
         let (id, volume) = (member.id, member.volume);
         command.args(self.arguments(id, &member.volume_uid, volume, member.address));
         self.members[index].child = self.run(&mut command, volume);

@@ -18,7 +18,7 @@ fn unknown() -> u32 {
     feature_level_known() + 1
 }
 
-async fn raise(cluster: &Cluster, index: usize, level: u32) -> Result<(), tonic::Status> {
+pub async fn raise(cluster: &Cluster, index: usize, level: u32) -> Result<(), tonic::Status> {
     let request = v1::RaiseFeatureLevelRequest { level };
     let mut admin = cluster.admin(index).await;
     admin.raise_feature_level(request).await.map(drop)
@@ -158,7 +158,7 @@ async fn a_new_store_serves_at_the_highest_level_that_all_its_members_know() {
     }
 }
 
-async fn hand_over(cluster: &Cluster, to: usize) {
+pub async fn hand_over(cluster: &Cluster, to: usize) {
     let leader = cluster.leader().await;
     if leader == to {
         return;

@@ -31,3 +31,4 @@ mod stop;
 mod streams;
 mod tasks;
 mod traces;
+mod upgrade;
