@@ -6,7 +6,7 @@ use crate::{binaries, kubernetes, local};
 use anyhow::{Context, Result, bail};
 use std::path::{Path, PathBuf};
 
-/// Whose cluster it is.
+/// Where a Kubernetes comes from: the harness or the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// On this machine: nodes may be killed. Whoever made it may also take it down.

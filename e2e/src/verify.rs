@@ -218,7 +218,7 @@ async fn image_contents(extent: Extent) -> Result<()> {
     Ok(())
 }
 
-/// One story of them; `cargo operator` plays all.
+/// Plays one story of the operator; `cargo operator` plays all.
 async fn before_api_server() -> Result<()> {
     let arguments = ["--clusters", "20", "--story", "create-3"]
         .map(String::from)
@@ -267,7 +267,7 @@ fn given() -> Option<std::path::PathBuf> {
     std::env::var_os("TASKSTORE_KUBECONFIG").map(Into::into)
 }
 
-/// Its output goes straight to the reader: it shows its own progress.
+/// Cargo's output goes straight to the reader, because cargo shows its own progress.
 async fn cargo_run(arguments: &[&str]) -> Result<()> {
     succeeded(&mut cargo(arguments)).await
 }

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 /// A story that hangs is a failed one.
 const STORY_LIMIT: Duration = Duration::from_secs(600);
-/// So many failed stories say that the rest would fail too: a run of all ends early.
+/// Failed stories after which a run of all ends early, because the rest would fail too.
 const FAILED_MAX: usize = 3;
 /// A run of all stories starts no further one after this.
 const RUN_LIMIT: Duration = Duration::from_mins(65);
@@ -37,7 +37,7 @@ pub struct Selection {
     /// How long `nothing-asked-at-rest` looks on.
     #[arg(long, default_value_t = 1)]
     pub minutes: u64,
-    /// So many stories at the same time.
+    /// Number of stories that run at the same time.
     #[arg(long, default_value_t = 1)]
     pub jobs: usize,
     /// A cluster of yours instead of the local one; stories that fault nodes are left out.

@@ -35,7 +35,7 @@ const INITIALIZE_PATIENCE: Duration = Duration::from_secs(3);
 /// How long the engine may take to look at a new snapshot file.
 const LEARN_PATIENCE: Duration = Duration::from_secs(1);
 
-/// Who leads, as far as this member knows.
+/// This member's role, and the leader as far as the member knows one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     /// This member leads and has applied its own first entry of the term, so its state is current.

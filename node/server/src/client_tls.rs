@@ -29,7 +29,7 @@ struct Current {
     pair: Pair,
     clients: Clients,
     config: Arc<ServerConfig>,
-    /// For a store whose rules decide: a client may come without a certificate.
+    /// The settings for a store whose rules decide: a client may come without a certificate.
     open_config: Arc<ServerConfig>,
     /// Cancelled once the store has no rules any more, because then only a certificate protects it.
     has_rules: CancellationToken,

@@ -42,7 +42,7 @@ pub struct Waits {
     /// Whether this member hears a leader, or is one that a quorum hears.
     is_led: watch::Receiver<bool>,
     prefixes: Prefixes,
-    /// By the `seq` of the task.
+    /// Waits for the end of a task, by its `seq`.
     tasks: Topics<u64>,
     lines: Arc<Lines>,
     places: Arc<Semaphore>,

@@ -77,7 +77,7 @@ pub struct TaskId(Kept);
 /// Millions of ids are in memory and most are UUIDs. Each text has one form, so that equal ids are equal.
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum Kept {
-    /// Its text is the lower-case one with hyphens.
+    /// An id whose text is a UUID in lower case with hyphens.
     Uuid(Uuid),
     Text(Arc<str>),
 }

@@ -12,7 +12,7 @@ use super::row::Row;
 
 pub trait Keyed: Clone + Debug {
     type Key: Ord + Clone + Debug;
-    /// For errors.
+    /// The name of the table in errors.
     const TABLE: &'static str;
 
     fn key(&self) -> Self::Key;

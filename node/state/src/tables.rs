@@ -57,7 +57,7 @@ pub struct Meta {
     pub lease_time_ms: u64,
     pub wall_time_ms: u64,
     pub feature_level: u32,
-    /// Of the last entry applied; incarnation in the high bits.
+    /// The revision of the last entry applied, with the incarnation in the high bits.
     pub revision: u64,
     pub last_seq: u64,
     /// The highest member number ever given.

@@ -61,7 +61,7 @@ struct Shared {
     touched: watch::Sender<Touched>,
     /// Limits the payload bytes that were read from the disk and are not answered yet.
     payload_room: Arc<Semaphore>,
-    /// Its stamp gets a new feature level before any data of that level is written.
+    /// The directory whose stamp gets a new feature level before any data of that level is written.
     home: OnceLock<Home>,
 }
 

@@ -296,7 +296,7 @@ async fn malformed_grpc_is_refused_with_its_place() {
         field_of(grpc.settle_batch(settles).await.unwrap_err()),
         "settles[0].action"
     );
-    // So many items exceed the limit on fields, which is checked before the message is decoded.
+    // These items exceed the limit on fields, which is checked before the message is decoded.
     let many = v1::SettleBatchRequest {
         settles: vec![v1::Settle { action: None }; 200_000],
     };

@@ -58,7 +58,7 @@ pub async fn look(
     Ok(())
 }
 
-/// For a certificate and a key of the client port.
+/// Checks a Secret with the certificate and the key of the client port.
 pub fn client_certificate(found: &Secret) -> Result<(), String> {
     let (certificate, key) = (entry(found, CLIENT_CERTIFICATE)?, entry(found, CLIENT_KEY)?);
     let expires = certificates::expires(certificate);
@@ -68,7 +68,7 @@ pub fn client_certificate(found: &Secret) -> Result<(), String> {
     Ok(())
 }
 
-/// For the CAs of client certificates.
+/// Checks a Secret with the CAs of client certificates.
 pub fn clients_ca(found: &Secret) -> Result<(), String> {
     // Reads the bundle as a client does, which is as strict as a member.
     let bundle = String::from_utf8_lossy(entry(found, CA_CERTIFICATE)?);
@@ -77,7 +77,7 @@ pub fn clients_ca(found: &Secret) -> Result<(), String> {
     Ok(())
 }
 
-/// For the tokens of callers.
+/// Checks a Secret with the tokens of callers.
 pub fn tokens(found: &Secret) -> Result<(), String> {
     let mut tokens = found.data.iter().flatten();
     let short = tokens.find(|(_, token)| {

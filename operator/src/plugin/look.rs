@@ -125,7 +125,7 @@ async fn credentials(place: &Place, objects: &Observed) -> Result<Credentials> {
     let pods = objects.pods.values().map(|pod| pod.member);
     let members: BTreeSet<MemberId> = volumes.clone().map(|it| it.member).chain(pods).collect();
     let retired = volumes.filter(|volume| volume.state == VolumeState::Retired);
-    // Their certificates count as deleted, unless one is found below.
+    // The certificates of retired members count as deleted, unless one is found below.
     known.withdrawn = retired.map(|volume| volume.member).collect();
     for leaf in members.into_iter().map(Leaf::Member).chain([Leaf::Client]) {
         if let Some(found) = read(place, &leaf.secret(cluster)).await?

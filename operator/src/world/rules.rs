@@ -24,7 +24,7 @@ pub struct Rules {
 /// What the API server last said about the issuer of the ServiceAccounts' tokens.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Signer {
-    /// It was never asked, because no store has rules.
+    /// The API server was never asked, because no store has rules.
     #[default]
     NotAsked,
     Known {

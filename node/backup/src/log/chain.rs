@@ -62,7 +62,7 @@ impl Start {
     }
 }
 
-/// Who makes the backup that a chain starts with, when, and how fast.
+/// The member that makes the first backup of a chain, with its time and speed.
 #[derive(Debug, Clone)]
 pub struct Maker {
     pub by: Creator,

@@ -28,7 +28,7 @@ pub struct Attribute {
     pub data_type: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub string_value: Option<String>,
-    /// In Base64.
+    /// The bytes, in Base64.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub binary_value: Option<String>,
 }

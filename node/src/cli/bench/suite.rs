@@ -247,7 +247,7 @@ impl Suite {
         figures.add("create_p50_ms", ms(&measured.latency_us, 50.0));
         figures.add("create_p99_ms", ms(&measured.latency_us, 99.0));
         figures.add("errors", measured.errors);
-        // Of all members together; 0 if the store was not started here.
+        // The processor time is that of all members together; 0 if the store was not started here.
         figures.add("processor_ms_per_1000", measured.processor_ms_per_1000());
         figures.add("fdatasync_per_second", fdatasync);
         // The most that one member held during the row; 0 if the store was not started here.

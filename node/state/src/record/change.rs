@@ -97,7 +97,7 @@ impl State {
         self.change_hash(&Row::Forgotten(namespace, revision), u128::wrapping_add);
     }
 
-    /// For a row that comes or goes.
+    /// Changes the hash of the state for a row that comes or goes.
     pub(super) fn change_hash(&mut self, row: &Row<'_>, change: fn(u128, u128) -> u128) {
         let hash = hash::of(row, &mut self.scratch);
         self.tables.records.hash = change(self.tables.records.hash, hash);

@@ -19,7 +19,7 @@ pub struct WriteRow {
     /// First 128 bits of BLAKE3 over namespace and request id.
     pub id: [u8; 16],
     pub body_hash: [u8; 16],
-    /// At which the write was applied.
+    /// The lease time at which the write was applied.
     pub lease_time_ms: u64,
     pub answer: Answer,
 }
@@ -27,7 +27,7 @@ pub struct WriteRow {
 /// Persisted as postcard: variants are only ever appended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
-    /// With the new values of all adds.
+    /// The write was done; these are the new values of all adds.
     Done(Box<[i64]>),
     /// Something stood in the way. A copy is told what does so when it comes.
     NotDone,

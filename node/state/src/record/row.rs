@@ -28,7 +28,7 @@ pub struct RecordRow {
 pub struct LeaseRow {
     /// Revision of the write that acquired the lease.
     pub token: u64,
-    /// In lease time.
+    /// The end of the lease, in lease time.
     pub deadline_ms: u64,
     /// Length of the lease when it was granted.
     pub lease_ms: u64,

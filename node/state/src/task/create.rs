@@ -286,12 +286,12 @@ fn has_same_rest(row: &TaskRow, task: &NewTask) -> bool {
         && row.payload_hash == task.payload_hash
 }
 
-/// Nobody can ask for more than a day.
+/// A lease lasts a day at most, which fits into 32 bits.
 fn kept_lease_ms(task: &NewTask) -> u32 {
     task.lease_ms.try_into().unwrap_or(u32::MAX)
 }
 
-/// Nobody can ask for more than a thousand.
+/// A task has a thousand attempts at most, which fits into 16 bits.
 fn kept_attempts_max(task: &NewTask, default: u32) -> u16 {
     let attempts_max = match task.attempts_max {
         0 => default,

@@ -51,7 +51,7 @@ impl<S: BuildHasher + Default> Default for Ids<S> {
 }
 
 impl<S: BuildHasher> Ids<S> {
-    /// Of the tasks that may have the id, the one that `is_it` says has it.
+    /// Returns the task with this id. `is_it` tells it from others whose ids have the same hash.
     pub fn find<T>(
         &self,
         namespace: u32,

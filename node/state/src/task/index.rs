@@ -39,9 +39,9 @@ impl Way {
 #[derive(Default)]
 pub(crate) struct Index {
     namespaces: BTreeMap<Name, u32>,
-    /// By the namespace's id and the queue's name.
+    /// The number of each queue, by the namespace's id and the queue's name.
     queue_ids: BTreeMap<(u32, Name), u32>,
-    /// By number. A number that no queue has stands for an empty one.
+    /// The queues by their numbers. A number that no queue has stands for an empty one.
     pub queues: Vec<QueueIndex>,
     pub namespace_numbers: Numbers,
     pub queue_numbers: Numbers,

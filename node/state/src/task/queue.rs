@@ -54,7 +54,7 @@ pub(crate) struct QueueIndex {
     pub kept_until: Option<(WallTime, u64)>,
     pub counts: [u64; TaskState::COUNT],
     pub payload_bytes: u64,
-    /// Of the last creates: most tasks of a queue share a few.
+    /// The kinds and content types of the last creates: most tasks of a queue share a few.
     pub texts: Vec<Arc<Texts>>,
 }
 

@@ -11,7 +11,7 @@ use crate::clocks::DelayTime;
 
 /// The period is counted in so many shares.
 const SHARES: u64 = 16;
-/// So many starts are each known by their time. Of a greater limit, some starts count together.
+/// The number of starts whose times are kept one by one. Under a greater limit, some starts count together.
 const TIMES_MAX: u64 = 128;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -21,7 +21,7 @@ impl State {
         }
     }
 
-    /// For a parent that has ended, is run again or has gone.
+    /// Keeps or frees the results of the children of a parent that has ended, is run again or has gone.
     pub(super) fn note_results_of(&mut self, parent: u64) {
         let is_unfinished = self.is_unfinished(parent);
         let results = &self.index.results;
@@ -36,7 +36,7 @@ impl State {
         }
     }
 
-    /// For a store that has just reached the feature level.
+    /// Notes the results of all children, for a store that has just reached level 5.
     pub(crate) fn note_results(&mut self) {
         let ties: Vec<u64> = self.tables.ties.keys().copied().collect();
         for seq in ties {

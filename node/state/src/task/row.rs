@@ -19,7 +19,7 @@ pub struct TaskRow {
     pub seq: u64,
     pub revision: u64,
     pub created_ms: u64,
-    /// As the create named it; 0: at once.
+    /// The earliest start, as the create named it; 0: at once.
     pub not_before_ms: u64,
     pub payload_hash: [u8; 16],
     /// Hash of everything persisted, kept so that a change hashes a row once. Bytes, because a `u128`
@@ -59,7 +59,7 @@ pub struct Past {
     pub failures: u32,
     /// Leases that ran out.
     pub abandonments: u32,
-    /// Of the current or last lease.
+    /// The token of the current or last lease.
     pub token: u64,
     /// Makes the last settle idempotent, also after a failure that will be retried.
     pub last_settle: Option<LastSettle>,
@@ -76,7 +76,7 @@ pub enum Phase {
         due_ms: u64,
     },
     Completed(Completed),
-    /// Without its payload.
+    /// The task was given up, and has lost its payload.
     Discarded {
         finished_ms: u64,
     },
@@ -101,7 +101,7 @@ pub enum Phase {
     CancelledForAnother {
         finished_ms: u64,
     },
-    /// Until other tasks are finished. From feature level 3 on.
+    /// The task waits until others are finished. From feature level 3 on.
     Pending,
     // From feature level 5 on:
     /// Available again, and behind all that were available before this wall time.
@@ -139,7 +139,7 @@ impl Phase {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Running {
-    /// In lease time.
+    /// The end of the lease, in lease time.
     pub deadline_ms: u64,
     pub holder: Arc<Holder>,
     /// Place in the claim's answer.

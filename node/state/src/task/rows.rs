@@ -14,7 +14,7 @@ type Page = [Option<Arc<TaskRow>>; PAGE_ROWS];
 
 #[derive(Debug, Clone, Default)]
 pub struct TaskRows {
-    /// By seq / 8; no page is empty.
+    /// The pages by seq / 8; none is empty.
     pages: OrdMap<u64, Arc<Page>>,
     len: usize,
 }
@@ -33,7 +33,7 @@ impl TaskRows {
         self.len == 0
     }
 
-    /// In ascending order of `seq`.
+    /// Returns all rows in ascending order of `seq`.
     pub fn values(&self) -> impl Iterator<Item = &Arc<TaskRow>> {
         self.pages.values().flat_map(|page| page.iter().flatten())
     }
@@ -53,7 +53,7 @@ impl TaskRows {
         Arc::make_mut(self.pages.get_mut(&page)?)[at].as_mut()
     }
 
-    /// Its number is a new one.
+    /// Adds a task whose number no other one has.
     pub(crate) fn insert(&mut self, row: TaskRow) {
         let (page, at) = place(row.seq);
         let mut row = Some(Arc::new(row));

@@ -37,7 +37,7 @@ impl SeqSet {
         self.0.is_empty()
     }
 
-    /// In ascending order.
+    /// Returns the numbers from `first` on, in ascending order.
     pub fn from(&self, first: u64) -> impl Iterator<Item = u64> + '_ {
         let below_first = (1 << (first % BITS)) - 1;
         self.0.range(first / BITS..).flat_map(move |(at, word)| {

@@ -150,7 +150,7 @@ fn what_is_done_gives_way_to_what_is_to_be_done() {
             created.expect("older ones that are done have made room");
             let token = world.claim(claim_of(&[queue], &id, 1)).remove(0).token;
             world.settle(&id, token, complete()).expect("settled");
-            // Who had no answer asks again within a minute, and finds what was done.
+            // A worker that had no answer asks again within a minute, and finds what was done.
             let again = world.settle(&id, token, complete());
             again.expect("its row is there");
             world.pass(10_000);

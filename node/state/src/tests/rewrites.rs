@@ -43,7 +43,7 @@ fn world() -> (World, Vec<(&'static str, Token)>) {
     world.create("q", names.map(task).to_vec());
     let claimed = world.claim(claim_of(&["q"], "first", 5));
     assert_eq!(claimed.len(), 5);
-    // Their leases run out.
+    // The leases of the five tasks run out.
     world.pass(40_000);
     let again = world.claim(claim_of(&["q"], "second", 5));
     world.create("q", vec![task("available"), later]);

@@ -204,7 +204,7 @@ fn a_late_result_counts_until_another_worker_gets_the_task() {
     create(&mut world, "a");
     let first = claim(&mut world, "a");
     world.pass(30_000);
-    // Its worker was asleep and goes on.
+    // The task's worker was asleep and goes on.
     assert_eq!(world.extend("a", first, 0), Ok(30_000));
     assert_eq!(state(&world, "a"), Some(TaskState::Running));
     world.check();

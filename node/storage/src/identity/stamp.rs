@@ -1,4 +1,4 @@
-//! Whose a store directory is, and the file that says so.
+//! The owner of a store directory, and the file that names it.
 
 use bytes::{Buf, BufMut};
 use derive_more::Display;

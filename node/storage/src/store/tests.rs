@@ -280,7 +280,7 @@ impl UnderWay {
 
 #[tokio::test]
 async fn a_snapshot_is_the_same_whatever_happens_while_it_is_cut() {
-    // So many that the cut has not read all payloads before its first write.
+    // There are enough tasks that the cut has not read all payloads before its first write.
     const TASKS: usize = 100;
     let (mut quiet, mut busy) = (Member::new(), Member::new());
     for member in [&mut quiet, &mut busy] {

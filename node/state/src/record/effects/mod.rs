@@ -62,7 +62,7 @@ macro_rules! effects {
                     $($(Asked::$message(message) => {
                         <$fields>::read(at, message).map(Effect::$name)
                     })?)*
-                    // Their fields are those of the calls on tasks.
+                    // Effects on tasks are checked like the calls on tasks.
                     Asked::Create(_) | Asked::Settle(_) => Err(at.invalid("", "must be on a record")),
                 }
             }
