@@ -84,7 +84,7 @@ class Cluster:
         )
         until(lambda: self._leader() is not None, "the leader")
         self.hosts = sorted(self._members())
-        (self.authority,) = folder.glob("*/m1-tls/ca.crt")
+        (self.authority,) = folder.glob("*/m1.tls/ca.crt")
         """Their certificates are for `localhost`."""
 
     def _members(self) -> dict[str, int]:
