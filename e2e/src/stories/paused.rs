@@ -42,6 +42,7 @@ pub async fn broken(story: Story) -> Result<()> {
         })
         .await?;
     let audit = Audit::from_now()?;
+    let paused = store.get().await?.metadata.resource_version;
     let told = told(&store).await?;
     let pods = store.pods_api();
     pods.create(&PostParams::default(), &again(removed)).await?;
@@ -65,6 +66,10 @@ pub async fn broken(story: Story) -> Result<()> {
     load.goes_on(100).await?;
     finds_no_certificate(&store, &name).await?;
     nothing_written(&audit, &story.namespace)?;
+    ensure!(
+        store.get().await?.metadata.resource_version == paused,
+        "the status of a paused cluster has changed"
+    );
     nobody_told(&told, &self::told(&store).await?)?;
 
     store.patch(r#"{"paused": false}"#).await?;
@@ -157,11 +162,10 @@ fn nothing_written(audit: &Audit, namespace: &str) -> Result<()> {
     let is_write = |request: &&Request| {
         request.uri.contains(&place) && !READS.contains(&request.verb.as_str())
     };
-    let told: Vec<String> = heard
-        .iter()
-        .filter(is_write)
-        .map(Request::to_string)
-        .collect();
+    let mut writes = heard.iter().filter(is_write).peekable();
+    // A busy API server logs the write that reports the pause only after others have seen its result.
+    writes.next_if(|first| first.uri.ends_with("/status"));
+    let told: Vec<String> = writes.map(Request::to_string).collect();
     ensure!(
         told.is_empty(),
         "in a paused cluster the operator wrote:\n{}",
