@@ -56,6 +56,18 @@ pub async fn do_what_the_rules_say(story: Story) -> Result<()> {
     refused(&client("web", "https://other").await?, "TOKEN_INVALID").await?;
     refused(&client("web", &own).await?, "NOT_ALLOWED").await?;
     refused(&store.client().await?, "TOKEN_MISSING").await?;
+    // The claims of an account that may work, under the signature of another one.
+    let read = async |account| {
+        let file = token_file(&story, folder.path(), account, &own).await?;
+        let token = std::fs::read_to_string(file)?;
+        let (signed, signature) = token.trim().rsplit_once('.').context("no signature")?;
+        anyhow::Ok((signed.to_owned(), signature.to_owned()))
+    };
+    let ((signed, _), (_, signature)) = (read("mailer").await?, read("web").await?);
+    let changed = folder.path().join("changed");
+    std::fs::write(&changed, format!("{signed}.{signature}"))?;
+    let changed = store.client().await?.with_token_file(changed);
+    refused(&changed, "TOKEN_INVALID").await?;
     let mailer = client("mailer", &own).await?;
     let tasks = mailer.claim(claim(0)).await?.tasks;
     ensure!(tasks.len() == 1, "{} tasks instead of one", tasks.len());

@@ -218,3 +218,21 @@ fn tokens_of_a_mounted_secret_change_and_end() {
     callers.reload();
     assert_eq!(knows("c"), None);
 }
+
+#[test]
+fn a_member_remembers_a_bounded_number_of_tokens_and_serves_further_ones() {
+    let signer = Signer::new("k1");
+    let row = Arc::new(rules(&signer));
+    let token = Token::new(&signer.sign(&claims(now_ms())));
+    // Tokens that have ended make room.
+    for (ends_ms, remembered) in [(u64::MAX, TOKENS_KNOWN_MAX), (0, 1)] {
+        let callers = Callers::new(None, watch::Sender::default());
+        let caller = Caller::Token("other".into());
+        let known = Known { caller, ends_ms };
+        let hashes = (0..TOKENS_KNOWN_MAX).map(|number| blake3::hash(&number.to_le_bytes()));
+        let others = hashes.map(|hash| (*hash.as_bytes(), known.clone()));
+        callers.verified().against(&row).extend(others);
+        assert!(callers.of_token(&row, &token).is_ok());
+        assert_eq!(callers.verified().against(&row).len(), remembered);
+    }
+}
