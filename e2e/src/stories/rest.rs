@@ -11,7 +11,9 @@ use crate::store::{READY_LIMIT, Store, acting_operator};
 use crate::{bucket, install};
 use anyhow::{Result, ensure};
 use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{Api, DeleteParams};
+use kube::runtime::wait::await_condition;
 use std::time::{Duration, Instant};
 
 const CLUSTERS: [&str; 3] = ["one", "two", "three"];
@@ -94,6 +96,14 @@ async fn back_up(story: &Story, store: &Store) -> Result<()> {
     store.patch(&policy).await?;
     drilled(store).await?;
     store.healed(3, READY_LIMIT).await?;
+    // The destination has replaced the pods. The budget opens again only after status has told of the end.
+    let budgets = Api::namespaced(store.kube.clone(), &store.namespace);
+    let name = crds::names::disruption_budget(&store.name);
+    let is_open = |budget: Option<&PodDisruptionBudget>| {
+        let status = budget.and_then(|budget| budget.status.as_ref());
+        status.is_some_and(|status| status.disruptions_allowed > 0)
+    };
+    tokio::time::timeout(READY_LIMIT, await_condition(budgets, &name, is_open)).await??;
     Ok(())
 }
 
