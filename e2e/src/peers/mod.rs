@@ -38,6 +38,9 @@ pub struct Settings {
     /// Compares the store without and with rules of who may do what instead, in ten turns.
     #[arg(long, conflicts_with = "rounds")]
     pub rules: bool,
+    /// Lets the clients of both send each complete together with the next claim, as workers do.
+    #[arg(long)]
+    pub together: bool,
     /// Passed on to `taskstore bench`, such as --with=--shared-client.
     #[arg(long, allow_hyphen_values = true)]
     pub with: Vec<String>,
@@ -121,6 +124,7 @@ async fn taskstore(
         .arg(format!("--payload-bytes={}", settings.payload_bytes))
         .arg("--dir")
         .arg(&settings.dir)
+        .args(settings.together.then_some("--together"))
         .args(&settings.with)
         .args(more);
     let text = output(&mut bench).await?;

@@ -89,6 +89,8 @@ pub async fn turn(settings: &Settings, clients: usize) -> Result<Turn> {
         own.push(Worker {
             connection,
             payload,
+            is_together: settings.together,
+            held: None,
         });
     }
     let processes: Vec<_> = servers.processes.iter().filter_map(Child::id).collect();
@@ -108,6 +110,10 @@ pub async fn turn(settings: &Settings, clients: usize) -> Result<Turn> {
 struct Worker {
     connection: Connection,
     payload: Vec<u8>,
+    /// Whether a complete waits for the next claim, and leaves with it.
+    is_together: bool,
+    /// The task of that complete.
+    held: Option<Vec<u8>>,
 }
 
 impl Client for Worker {
@@ -118,13 +124,30 @@ impl Client for Worker {
         self.connection.call([create, WAIT]).await?;
         let took = begin.elapsed();
         let claim: &[&[u8]] = &[b"LMOVE", WAITING, RUNNING, b"RIGHT", b"LEFT"];
-        let [claimed, _] = self.connection.call([claim, WAIT]).await?;
+        let (claimed, tasks) = match self.held.take() {
+            Some(held) => {
+                let commands: [&[&[u8]]; 3] = [&complete(&held), claim, WAIT];
+                let [_, claimed, _] = self.connection.call(commands).await?;
+                (claimed, 1)
+            }
+            None => {
+                let [claimed, _] = self.connection.call([claim, WAIT]).await?;
+                (claimed, 0)
+            }
+        };
         // Another client may have taken the task that this one has created, and has left its own.
         let Answer::Bytes(Some(task)) = claimed else {
-            return Ok(Step { tasks: 0, took });
+            return Ok(Step { tasks, took });
         };
-        let complete: &[&[u8]] = &[b"LREM", RUNNING, b"1", &task];
-        self.connection.call([complete, WAIT]).await?;
+        if self.is_together {
+            self.held = Some(task);
+            return Ok(Step { tasks, took });
+        }
+        self.connection.call([&complete(&task), WAIT]).await?;
         Ok(Step { tasks: 1, took })
     }
+}
+
+fn complete(task: &[u8]) -> [&[u8]; 4] {
+    [b"LREM", RUNNING, b"1", task]
 }

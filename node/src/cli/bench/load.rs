@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures::future::try_join_all;
+use futures::future::{try_join, try_join_all};
 use limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX};
 use load::clients::{self, Client, Measured, Step};
 use load::queue::Queue;
@@ -50,6 +50,8 @@ pub enum Kind {
     Create,
     /// Create, claim and complete. The create is timed.
     Cycle,
+    /// Create, then complete the last tasks and claim the next ones together, as workers do. The create is timed.
+    CycleTogether,
     /// Claim and complete what is there. The claim is timed.
     Claim,
 }
@@ -129,6 +131,7 @@ impl Load {
                 kind: self.kind,
                 batch: self.batch,
                 payload: payload.clone(),
+                held: Vec::new(),
                 wire: match self.protocol {
                     Protocol::Grpc if self.is_shared => Wire::Grpc(shared.clone()),
                     Protocol::Grpc => Wire::Grpc(self.queue(number)?),
@@ -149,6 +152,8 @@ struct Speaker {
     kind: Kind,
     batch: usize,
     payload: Bytes,
+    /// Tasks that the last step has claimed and the next one completes.
+    held: Vec<v1::ClaimedTask>,
     wire: Wire,
 }
 
@@ -168,8 +173,14 @@ impl Client for Speaker {
         }
         self.create().await?;
         let took = begin.elapsed();
-        let tasks = match self.kind {
-            Kind::Create => self.batch as u64,
+        let tasks = match (self.kind, &self.wire) {
+            (Kind::Create, _) => self.batch as u64,
+            (Kind::CycleTogether, Wire::Grpc(queue)) => {
+                let completed = complete(queue, std::mem::take(&mut self.held));
+                let (tasks, claimed) = try_join(completed, queue.claim(self.wanted())).await?;
+                self.held = claimed;
+                tasks
+            }
             _ => {
                 let claimed = self.claim().await?;
                 self.complete(claimed).await?
@@ -191,12 +202,16 @@ impl Speaker {
         }
     }
 
-    async fn claim(&mut self) -> anyhow::Result<Vec<v1::ClaimedTask>> {
-        let request = v1::ClaimRequest {
+    fn wanted(&self) -> v1::ClaimRequest {
+        v1::ClaimRequest {
             tasks_max: self.batch as u32,
             wait_ms: CLAIM_WAIT_MS,
             ..Default::default()
-        };
+        }
+    }
+
+    async fn claim(&mut self) -> anyhow::Result<Vec<v1::ClaimedTask>> {
+        let request = self.wanted();
         match &mut self.wire {
             Wire::Grpc(queue) => queue.claim(request).await,
             Wire::Http(client) => client.claim(&request).await,
@@ -206,12 +221,14 @@ impl Speaker {
     /// Returns how many tasks were completed.
     async fn complete(&mut self, claimed: Vec<v1::ClaimedTask>) -> anyhow::Result<u64> {
         match &mut self.wire {
-            Wire::Grpc(queue) => {
-                let attempts = queue.complete(claimed, |_| Bytes::new()).await?;
-                let accepted = attempts.iter().filter(|attempt| attempt.is_accepted);
-                Ok(accepted.count() as u64)
-            }
+            Wire::Grpc(queue) => complete(queue, claimed).await,
             Wire::Http(client) => client.complete(claimed).await,
         }
     }
+}
+
+async fn complete(queue: &Queue, claimed: Vec<v1::ClaimedTask>) -> anyhow::Result<u64> {
+    let attempts = queue.complete(claimed, |_| Bytes::new()).await?;
+    let accepted = attempts.iter().filter(|attempt| attempt.is_accepted);
+    Ok(accepted.count() as u64)
 }

@@ -62,6 +62,9 @@ pub struct BenchArgs {
     /// Lets all clients be tasks of one program that share a client, instead of programs with a client each.
     #[arg(long)]
     pub shared_client: bool,
+    /// Sends each complete together with the next claim, as workers do. Only gRPC can.
+    #[arg(long, conflicts_with = "protocols")]
+    pub together: bool,
     /// Gives the new store rules of who may do what. The clients show the token of a ServiceAccount.
     #[arg(long, conflicts_with = "existing")]
     pub rules: bool,

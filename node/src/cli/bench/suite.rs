@@ -153,8 +153,12 @@ impl Suite {
     }
 
     async fn cycles(&self, workload: &str, batch: usize) -> anyhow::Result<()> {
+        let kind = match self.args.together {
+            true => Kind::CycleTogether,
+            false => Kind::Cycle,
+        };
         for clients in &self.args.clients {
-            self.measure(workload, self.load(Kind::Cycle, *clients, batch).await?)
+            self.measure(workload, self.load(kind, *clients, batch).await?)
                 .await?;
         }
         Ok(())
