@@ -12,7 +12,7 @@
 use bytes::{Buf, BufMut, Bytes};
 use object_store::path::Path;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, MAX_TAG_LEN, NONCE_LEN, Nonce, UnboundKey};
-use ring::rand::{SecureRandom, SystemRandom};
+use ring::rand::{SystemRandom, generate};
 
 use super::error::Error;
 use super::keys::Key;
@@ -36,16 +36,12 @@ pub struct Fresh {
 
 impl Fresh {
     pub fn draw() -> std::io::Result<Fresh> {
-        let mut fresh = Fresh {
-            data_key: [0; KEY_BYTES],
-            nonce: [0; NONCE_LEN],
-        };
         let random = SystemRandom::new();
-        let drawn = random.fill(&mut fresh.data_key);
-        drawn
-            .and_then(|()| random.fill(&mut fresh.nonce))
-            .map_err(|_| std::io::Error::other("the system gives no random bytes"))?;
-        Ok(fresh)
+        let failed = |_| std::io::Error::other("the system gives no random bytes");
+        Ok(Fresh {
+            data_key: generate(&random).map_err(failed)?.expose(),
+            nonce: generate(&random).map_err(failed)?.expose(),
+        })
     }
 }
 

@@ -5,13 +5,14 @@ use std::io::{self, Read, Write};
 
 use bytes::{Buf, Bytes};
 use futures::{StreamExt, TryStreamExt};
+use taskstore_api::v1::BackupPhase;
 use tokio::sync::mpsc;
 
 use super::error::{Access, Error};
 use super::layout::Archive;
 use super::manifest::{Manifest, Part};
 use super::pace::Pace;
-use super::progress::{Noted, Phase};
+use super::progress::Noted;
 use limits::BACKUP_PARTS_READ_AHEAD;
 use raft::transport::tls::sha256_hex;
 use storage::background;
@@ -27,7 +28,7 @@ pub async fn prove<W: Write + Send + 'static>(
     pace: &Pace,
     noted: &Noted,
 ) -> Result<W, Error> {
-    noted.enter(Phase::Verifying, manifest.snapshot.bytes);
+    noted.enter(BackupPhase::Verifying, manifest.snapshot.bytes);
     let (sender, parts) = mpsc::channel(1);
     let audit = background::run(move || {
         let mut input = Assembled {

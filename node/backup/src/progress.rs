@@ -1,36 +1,30 @@
 //! The progress of a backup. Watchers see only the latest value.
 
+use taskstore_api::v1::{BackupPhase, BackupProgress};
 use tokio::sync::watch;
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Phase {
-    #[default]
-    Uploading,
-    /// Every part is read back.
-    Verifying,
-}
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Progress {
-    pub phase: Phase,
-    pub bytes_done: u64,
-    pub bytes_total: u64,
-}
-
 /// Publishes progress to watchers.
-#[derive(Debug, Clone, Default)]
-pub struct Noted(watch::Sender<Progress>);
+#[derive(Debug, Clone)]
+pub struct Noted(watch::Sender<BackupProgress>);
+
+impl Default for Noted {
+    fn default() -> Noted {
+        let noted = Noted(watch::Sender::default());
+        noted.enter(BackupPhase::Uploading, 0);
+        noted
+    }
+}
 
 impl Noted {
-    pub fn watch(&self) -> watch::Receiver<Progress> {
+    pub fn watch(&self) -> watch::Receiver<BackupProgress> {
         self.0.subscribe()
     }
 
-    pub(super) fn enter(&self, phase: Phase, bytes_total: u64) {
-        self.0.send_replace(Progress {
-            phase,
-            bytes_done: 0,
+    pub(super) fn enter(&self, phase: BackupPhase, bytes_total: u64) {
+        self.0.send_replace(BackupProgress {
+            phase: phase.into(),
             bytes_total,
+            ..BackupProgress::default()
         });
     }
 

@@ -8,6 +8,7 @@ use std::io;
 use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt};
+use taskstore_api::v1::BackupPhase;
 use uuid::Uuid;
 
 use super::bucket::Created;
@@ -18,7 +19,7 @@ use super::layout::{Archive, BackupName, part_name};
 use super::manifest::{Creator, Described, Encryption, Manifest, ManifestRef, Part, Snapshot};
 use super::pace::Pace;
 use super::parts::prove;
-use super::progress::{Noted, Phase};
+use super::progress::Noted;
 use super::verify::read_manifest;
 use limits::{BACKUP_MS_MAX, BACKUP_PART_BYTES, BACKUP_PARTS_IN_FLIGHT, BACKUP_PARTS_MAX};
 use raft::transport::tls::sha256_hex;
@@ -37,7 +38,7 @@ pub struct Order {
     pub previous: Option<ManifestRef>,
     pub created_at_ms: u64,
     pub created_by: Creator,
-    /// Bound for the upload and for reading back. `None` means no bound.
+    /// Bound for the upload and for reading back. `None` and 0 mean no bound.
     pub bytes_per_second_max: Option<u64>,
 }
 
@@ -119,7 +120,7 @@ async fn upload(
         let bound = format!("would have {count} parts, the bound is {BACKUP_PARTS_MAX}");
         return Err(Error::invalid("snapshot", bound));
     }
-    noted.enter(Phase::Uploading, snapshot.bytes);
+    noted.enter(BackupPhase::Uploading, snapshot.bytes);
     futures::stream::iter(0..count)
         .map(|number| {
             let name = part_name(&manifest.snapshot.id, number);
@@ -133,22 +134,18 @@ async fn upload(
                     None => content.into(),
                     Some(key) => key.encrypt(&to, &content)?,
                 };
-                let sha256 = sha256_hex(&object);
-                io::Result::Ok((
-                    Part {
-                        name,
-                        bytes,
-                        sha256,
-                    },
-                    object,
-                ))
+                io::Result::Ok((bytes, sha256_hex(&object), object))
             };
             async move {
-                let (part, object) = background::run(read).await??;
-                pace.turn(part.bytes).await;
+                let (bytes, sha256, object) = background::run(read).await??;
+                pace.turn(bytes).await;
                 archive.bucket.put(&path, object).await?;
-                noted.add(part.bytes);
-                Ok(part)
+                noted.add(bytes);
+                Ok(Part {
+                    name,
+                    bytes,
+                    sha256,
+                })
             }
         })
         .buffered(BACKUP_PARTS_IN_FLIGHT)

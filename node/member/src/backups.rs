@@ -1,21 +1,26 @@
 //! Makes backups of this member's own state. A backup holds everything that was acknowledged before it was
 //! ordered. One backup runs at a time, on threads that Raft does not wait for.
 
+use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
-use tokio::task::JoinSet;
+use futures::{Stream, StreamExt, stream};
+use taskstore_api::v1;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio_util::task::AbortOnDropHandle;
 
+use super::log_id;
 use super::running::Running;
 use backup::credentials::Credentials;
 use backup::destination::Destination;
 use backup::error::Error;
-use backup::layout::{Archive, BackupName, lineage};
-use backup::manifest::{Manifest, ManifestRef};
-use backup::progress::{Noted, Progress};
+use backup::layout::{Archive, lineage};
+use backup::manifest::Manifest;
+use backup::progress::Noted;
 use backup::write::{Order, find, write};
 use service::clock::now_ms;
+use storage::identity::Identity;
 
 /// Shortest time between two progress reports.
 const REPORT_PAUSE: Duration = Duration::from_millis(500);
@@ -32,30 +37,21 @@ impl Default for Backups {
     }
 }
 
-/// The order for one backup.
-#[derive(Debug, Clone)]
-pub struct Ordered {
+/// A bucket for backups and the log, with the credentials for it.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Target {
     pub destination: Destination,
     pub credentials: Credentials,
-    pub name: BackupName,
-    pub asked_by: Option<String>,
-    pub previous: Option<ManifestRef>,
-    pub bytes_per_second_max: Option<u64>,
 }
 
-/// A running backup. Dropping this value stops it.
-pub struct UnderWay {
-    work: JoinSet<Result<Manifest, Error>>,
-    progress: watch::Receiver<Progress>,
-    /// Whether nothing was reported yet.
-    is_new: bool,
-}
-
-/// A report about a running backup.
-#[derive(Debug)]
-pub enum Report {
-    Progress(Progress),
-    Done(Box<Manifest>),
+impl Target {
+    /// Connects to the folder that the store of this member has in the bucket.
+    pub async fn archive(&self, member: &Identity) -> Result<Archive, Error> {
+        Ok(Archive {
+            lineage: lineage(&member.cluster_id, member.incarnation)?,
+            bucket: self.destination.connect(&self.credentials).await?,
+        })
+    }
 }
 
 impl Backups {
@@ -64,65 +60,57 @@ impl Backups {
         self.0.clone().acquire_owned().await.ok()
     }
 
-    /// Starts a backup. Returns `None` while another one runs.
-    pub fn start(&self, running: Arc<Running>, ordered: Ordered) -> Option<UnderWay> {
+    /// Starts a backup and returns its reports; `None` while another backup runs. The first report comes at once, and
+    /// the last one has the facts or an error. Dropping the stream stops the backup.
+    pub fn start(
+        &self,
+        running: Arc<Running>,
+        target: Target,
+        order: Order,
+    ) -> Option<impl Stream<Item = Result<v1::BackupProgress, Error>> + use<>> {
         let permit = self.0.clone().try_acquire_owned().ok()?;
         let noted = Noted::default();
         let progress = noted.watch();
-        let mut work = JoinSet::new();
-        work.spawn(make(permit, running, ordered, noted));
-        Some(UnderWay {
-            work,
-            progress,
-            is_new: true,
-        })
-    }
-}
-
-impl UnderWay {
-    /// Returns the next report. The first one comes at once, and the last one is `Done` or an error.
-    pub async fn next(&mut self) -> Result<Report, Error> {
-        if std::mem::take(&mut self.is_new) {
-            return Ok(Report::Progress(*self.progress.borrow_and_update()));
-        }
-        let moved = async {
-            tokio::time::sleep(REPORT_PAUSE).await;
-            // The sender is dropped when the work ends, which `join_next` below reports.
-            if self.progress.changed().await.is_err() {
-                std::future::pending::<()>().await;
+        let first = progress.borrow().clone();
+        let work = tokio::spawn(make(permit, running, target, order, noted));
+        let under_way = Some((AbortOnDropHandle::new(work), progress));
+        let later = stream::unfold(under_way, |under_way| async move {
+            let (mut work, mut progress) = under_way?;
+            let moved = async {
+                tokio::time::sleep(REPORT_PAUSE).await;
+                progress.changed().await
+            };
+            tokio::select! {
+                biased;
+                made = &mut work => {
+                    let made = made.unwrap_or_else(|error| Err(io::Error::other(error).into()));
+                    Some((made.map(last_report), None))
+                }
+                // `moved` fails when the work ends, which the branch above reports.
+                Ok(()) = moved => {
+                    let report = progress.borrow_and_update().clone();
+                    Some((Ok(report), Some((work, progress))))
+                }
             }
-            *self.progress.borrow_and_update()
-        };
-        tokio::select! {
-            biased;
-            done = self.work.join_next() => match done {
-                Some(Ok(made)) => made.map(|manifest| Report::Done(manifest.into())),
-                Some(Err(error)) => Err(Error::Local(std::io::Error::other(error))),
-                None => Err(Error::Local(std::io::Error::other("the backup has already ended"))),
-            },
-            progress = moved => Ok(Report::Progress(progress)),
-        }
+        });
+        Some(stream::iter([Ok(first)]).chain(later))
     }
 }
 
 async fn make(
     _permit: OwnedSemaphorePermit,
     running: Arc<Running>,
-    ordered: Ordered,
+    target: Target,
+    mut order: Order,
     noted: Noted,
 ) -> Result<Manifest, Error> {
-    let identity = running.home.stamp().identity;
-    let archive = Archive {
-        lineage: lineage(&identity.cluster_id, identity.incarnation)?,
-        bucket: ordered.destination.connect(&ordered.credentials).await?,
-    };
-    let asked_by = ordered.asked_by.as_ref();
-    if let Some(manifest) = find(&archive, &ordered.name, asked_by).await? {
+    let archive = target.archive(&running.home.stamp().identity).await?;
+    if let Some(manifest) = find(&archive, &order.name, order.asked_by.as_ref()).await? {
         running.service.note_backup(manifest.created_at_ms);
         return Ok(manifest);
     }
-    // The backup will hold everything that was acknowledged before this time.
-    let created_at_ms = now_ms();
+    // The bucket may have been slow to answer. The backup will hold everything that was acknowledged until now.
+    order.created_at_ms = now_ms();
     // A member that has just started has the whole log long before it has applied it.
     let caught_up = running.service.catch_up(Instant::now() + CATCH_UP_PATIENCE);
     caught_up
@@ -131,15 +119,7 @@ async fn make(
     let cut = running.snapshots.cut_now().await;
     // The file stays open until the upload ends, so it can be read even after newer snapshots have replaced
     // it.
-    let snapshot = cut.map_err(|reason| Error::Local(std::io::Error::other(reason)))?;
-    let order = Order {
-        name: ordered.name,
-        asked_by: ordered.asked_by,
-        previous: ordered.previous,
-        created_at_ms,
-        created_by: running.creator(),
-        bytes_per_second_max: ordered.bytes_per_second_max,
-    };
+    let snapshot = cut.map_err(io::Error::other)?;
     let manifest = write(&archive, &snapshot, &order, &noted).await?;
     running.service.note_backup(manifest.created_at_ms);
     tracing::info!(
@@ -149,4 +129,30 @@ async fn make(
         "backup complete"
     );
     Ok(manifest)
+}
+
+fn last_report(manifest: Manifest) -> v1::BackupProgress {
+    let bytes = manifest.snapshot.bytes;
+    let facts = v1::BackupFacts {
+        r#ref: Some(v1::BackupRef {
+            name: manifest.name.to_string(),
+            checksum: manifest.checksum,
+        }),
+        cluster_id: manifest.lineage.cluster_id,
+        incarnation: manifest.lineage.incarnation.into(),
+        log_id: Some(log_id(manifest.log_id)),
+        // Under load the state is cut a little later than the backup is ordered.
+        created_at_ms: manifest.created_at_ms.max(manifest.wall_time_ms),
+        member_id: manifest.created_by.member_id,
+        bytes,
+        parts: manifest.parts.len() as u32,
+        state_hash: manifest.snapshot.state_hash,
+        tasks: manifest.counts.tasks,
+    };
+    v1::BackupProgress {
+        phase: v1::BackupPhase::Done.into(),
+        bytes_done: bytes,
+        bytes_total: bytes,
+        facts: Some(facts),
+    }
 }

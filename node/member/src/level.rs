@@ -7,8 +7,7 @@
 use std::time::{Duration, Instant};
 
 use super::Member;
-use super::running::{ORDER_PATIENCE, Running, SILENT_FOR};
-use raft::consensus::Role;
+use super::running::{OrderError, Running, SILENT_FOR};
 use service::level::FIRST;
 use service::request::Error;
 use state::access::row::AccessRow;
@@ -19,15 +18,6 @@ use storage::version::feature_level_known;
 /// member keeps it there.
 const BEGIN_PATIENCE: Duration = Duration::from_secs(5);
 const BEGIN_PAUSE: Duration = Duration::from_millis(20);
-
-/// Why the feature level was not raised, or why that is unknown.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum RaiseError {
-    #[error("{0}")]
-    Refused(String),
-    #[error(transparent)]
-    NotCommitted(#[from] Error),
-}
 
 impl Running {
     /// Waits until a store that begins runs at the highest feature level that all its members know. The leader
@@ -44,7 +34,7 @@ impl Running {
     }
 
     async fn try_begin(&self) -> Result<(), String> {
-        if matches!(self.consensus.role(), Role::Leads { .. }) {
+        if self.leads() {
             let (_, known_by_all) = lowest(self.levels_known())?;
             let raised = self.raise_feature_level(known_by_all).await;
             return raised.map_err(|error| error.to_string());
@@ -62,37 +52,33 @@ impl Running {
 
     /// Raises the feature level. Refuses if a voter or learner does not know the level or is silent, and
     /// names that member.
-    pub async fn raise_feature_level(&self, level: u32) -> Result<(), RaiseError> {
-        if !matches!(self.consensus.role(), Role::Leads { .. }) {
-            return Err(RaiseError::Refused("this member does not lead".into()));
+    pub async fn raise_feature_level(&self, level: u32) -> Result<(), OrderError> {
+        if !self.leads() {
+            return Err(OrderError::Refused("this member does not lead".into()));
         }
         if self.state.read(|state| state.feature_level()) >= level {
             return Ok(());
         }
-        let (id, known) = lowest(self.levels_known()).map_err(RaiseError::Refused)?;
+        let (id, known) = lowest(self.levels_known()).map_err(OrderError::Refused)?;
         if known < level {
             let reason = format!("member {id} knows up to feature level {known}, not {level}");
-            return Err(RaiseError::Refused(reason));
+            return Err(OrderError::Refused(reason));
         }
-        let deadline = Instant::now() + ORDER_PATIENCE;
-        let raised = self.service.propose(Command::SetLevel(level), deadline);
-        raised.await?;
+        self.propose(Command::SetLevel(level)).await?;
         tracing::info!(level, "the feature level is raised");
         Ok(())
     }
 
     /// Sets who may do what. Only the leader can, from feature level 5 on.
-    pub async fn set_access(&self, access: Option<AccessRow>) -> Result<(), RaiseError> {
-        if !matches!(self.consensus.role(), Role::Leads { .. }) {
-            return Err(RaiseError::Refused("this member does not lead".into()));
+    pub async fn set_access(&self, access: Option<AccessRow>) -> Result<(), OrderError> {
+        if !self.leads() {
+            return Err(OrderError::Refused("this member does not lead".into()));
         }
-        let command = Command::SetAccess(access.map(Box::new));
-        let deadline = Instant::now() + ORDER_PATIENCE;
-        match self.service.propose(command, deadline).await {
+        match self.propose(Command::SetAccess(access.map(Box::new))).await {
             Ok(_) => Ok(()),
             Err(Error::Rejected(Rejection::FeatureNotActive { level })) => {
                 let reason = format!("rules of access start at feature level {level}");
-                Err(RaiseError::Refused(reason))
+                Err(OrderError::Refused(reason))
             }
             Err(error) => Err(error.into()),
         }

@@ -3,7 +3,7 @@
 pub mod backups;
 pub mod changes;
 pub mod config;
-pub mod level;
+mod level;
 mod phase;
 pub mod process;
 pub mod running;
@@ -18,9 +18,8 @@ use taskstore_api::v1;
 use tokio::sync::{Notify, watch};
 
 use self::backups::Backups;
-use self::level::RaiseError;
 pub use self::phase::{Phase, Readiness};
-use self::running::Running;
+use self::running::{OrderError, Running};
 use self::shipping::Shipping;
 use crate::config::Config;
 use raft::transport::tls::TlsStore;
@@ -29,6 +28,7 @@ use service::metrics::Metrics;
 use state::access::row::AccessRow;
 use storage::identity::Identity;
 use storage::log_store::LogDisk;
+use storage::snapshot::Position;
 use storage::version::feature_level_known;
 
 /// How long an order to format waits for a member that is still checking its volume.
@@ -98,7 +98,7 @@ impl Member {
     }
 
     /// Sets who may do what: at once, or when the store begins.
-    pub async fn set_access(&self, access: Option<AccessRow>) -> Result<(), RaiseError> {
+    pub async fn set_access(&self, access: Option<AccessRow>) -> Result<(), OrderError> {
         match self.running().filter(|running| running.initialized()) {
             Some(running) => running.set_access(access).await,
             None => {
@@ -232,11 +232,12 @@ impl Member {
             running.set_gauges(metrics);
             let (applied_index, wall_time_ms) = running.applied();
             let shipped = self.shipping.shipped();
-            let last = shipped.as_ref().and_then(|shipped| shipped.last);
+            let last = shipped.as_ref().and_then(|shipped| shipped.shipped_to);
             gauges
                 .log_shipped_index
                 .set(last.map_or(0, |last| last.index));
-            let unshipped_ms = shipped.map(|is| is.unshipped_ms(applied_index, wall_time_ms));
+            let unshipped = shipped.filter(|_| last.is_none_or(|last| last.index < applied_index));
+            let unshipped_ms = unshipped.map(|is| wall_time_ms.saturating_sub(is.wall_time_ms));
             gauges.log_unshipped_ms.set(unshipped_ms.unwrap_or(0));
         }
     }
@@ -330,6 +331,10 @@ impl Member {
             unknown_key: self.unknown_key.borrow().clone(),
         }
     }
+}
+
+pub fn log_id(Position { term, index }: Position) -> v1::LogId {
+    v1::LogId { term, index }
 }
 
 fn identity_message(identity: &Identity) -> v1::Identity {

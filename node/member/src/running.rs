@@ -27,18 +27,20 @@ const LAG_ENTRIES_MAX: u64 = 1_000;
 /// Silence after which a follower counts as unreachable, and after which a leader is no longer reported.
 pub const SILENT_FOR: Duration = Duration::from_millis(1_500);
 /// How long an order of the operator may wait to be committed.
-pub(super) const ORDER_PATIENCE: Duration = Duration::from_secs(5);
+const ORDER_PATIENCE: Duration = Duration::from_secs(5);
 
 /// How long a hand-over of leadership waits until the successor has the whole log.
 const SUCCESSOR_PATIENCE: Duration = Duration::from_secs(1);
 const SUCCESSOR_PAUSE: Duration = Duration::from_millis(20);
 
-/// Why no other member took over leadership.
+/// Why an order was not carried out, or why that is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum HandOverError {
-    /// No hand-over was started.
+pub enum OrderError {
+    /// Nothing was started.
     #[error("{0}")]
     Refused(String),
+    #[error(transparent)]
+    NotCommitted(#[from] Error),
     #[error("member {0} did not take over in time")]
     NotInTime(u64),
 }
@@ -62,6 +64,15 @@ impl Running {
         self.home.stamp().is_initialized
     }
 
+    pub fn leads(&self) -> bool {
+        matches!(self.consensus.role(), Role::Leads { .. })
+    }
+
+    pub(super) async fn propose(&self, command: Command) -> Result<Outcome, Error> {
+        let deadline = Instant::now() + ORDER_PATIENCE;
+        self.service.propose(command, deadline).await
+    }
+
     /// Returns whom the manifests of this member's backups name.
     pub fn creator(&self) -> Creator {
         Creator {
@@ -83,8 +94,7 @@ impl Running {
             count,
             above: known.max().unwrap_or(0),
         });
-        let deadline = Instant::now() + ORDER_PATIENCE;
-        match self.service.propose(command, deadline).await? {
+        match self.propose(command).await? {
             Outcome::Reserved(Ok(ids)) => Ok(ids),
             Outcome::Reserved(Err(rejection)) => Err(Error::Rejected(rejection)),
             other => Err(Error::OutcomeUnknown {
@@ -96,11 +106,7 @@ impl Running {
     /// Hands leadership to `to`, or to the voter whose log is furthest along, and waits until this member no
     /// longer leads. A hand-over starts only with a voter that was heard lately and has the whole log,
     /// because the engine takes no proposals meanwhile.
-    pub async fn hand_over(
-        &self,
-        to: Option<u64>,
-        patience: Duration,
-    ) -> Result<u64, HandOverError> {
+    pub async fn hand_over(&self, to: Option<u64>, patience: Duration) -> Result<u64, OrderError> {
         let deadline = Instant::now() + SUCCESSOR_PATIENCE;
         let at_least = self.consensus.metrics().last_log_index.unwrap_or(0);
         let successor = loop {
@@ -114,13 +120,13 @@ impl Running {
                     tokio::time::sleep(SUCCESSOR_PAUSE).await;
                 }
                 Err(NoSuccessor::NotYet(reason) | NoSuccessor::Never(reason)) => {
-                    return Err(HandOverError::Refused(reason));
+                    return Err(OrderError::Refused(reason));
                 }
             }
         };
         match self.consensus.hand_over(successor, patience).await {
             true => Ok(successor),
-            false => Err(HandOverError::NotInTime(successor)),
+            false => Err(OrderError::NotInTime(successor)),
         }
     }
 
@@ -185,7 +191,7 @@ impl Running {
     /// members.
     pub fn raft_status(&self) -> v1::RaftStatus {
         let metrics = self.consensus.metrics();
-        let leads = matches!(self.consensus.role(), Role::Leads { .. });
+        let leads = self.leads();
         let of_state = |state: &State| (format!("{:032x}", state.hash()), state.feature_level());
         let (state_hash, feature_level) = self.state.read(of_state);
         let last = self.log.last();

@@ -7,22 +7,21 @@ use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use taskstore_api::v1::LogShipped;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
+use tokio_util::task::AbortOnDropHandle;
 
-use super::backups::Backups;
+use super::backups::{Backups, Target};
+use super::log_id;
 use super::running::Running;
-use backup::credentials::Credentials;
-use backup::destination::Destination;
 use backup::error::Error;
-use backup::layout::{Archive, lineage};
+use backup::layout::Archive;
 use backup::log::chain::{self, Maker, Tail};
 use backup::log::ship::{End, Source, Step, another_history, round};
 use limits::BACKUP_SEGMENT_BYTES;
 use service::clock::now_ms;
 use service::snapshots::Hold;
-use storage::snapshot::Position;
 use storage::store::{Progress, position};
 use storage::types::{Entry, wall_time_ms_of};
 
@@ -40,48 +39,11 @@ const MINUTE_MS: u64 = 60_000;
 /// added to the Secret has reached every member, so an unreadable chain is given up.
 const GIVE_UP_PAUSE: Duration = Duration::from_secs(64);
 
-/// How far the shipping has come.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Shipped {
-    pub last: Option<Position>,
-    pub wall_time_ms: u64,
-    pub chains_started: u64,
-    /// The time span that is missing in the shipped log, by the store's clock. Its entries were purged before
-    /// they could be shipped.
-    pub gap_ms: Option<(u64, u64)>,
-    /// The time of the backup that the shipped log continues from, if this member started there.
-    pub chain_from_ms: Option<u64>,
-    /// True until an entry that waits has been shipped, or no entry waits.
-    pub is_starting: bool,
-    /// How far the bucket was still behind after the last upload, in milliseconds, cut to whole minutes. It
-    /// is 0 while the log is shipped in time.
-    pub behind_ms: u64,
-    /// Why nothing is shipped now. Empty while shipping works or is about to start.
-    pub problem: String,
-}
-
-impl Shipped {
-    fn place(&mut self, at: &End) {
-        self.last = Some(at.last);
-        self.wall_time_ms = at.wall_time_ms;
-    }
-
-    /// Returns the time span of applied entries that are not in the bucket, by the store's clock: 0, or the
-    /// time since the last entry there.
-    pub fn unshipped_ms(&self, applied_index: u64, wall_time_ms: u64) -> u64 {
-        match self.last.is_some_and(|last| last.index >= applied_index) {
-            true => 0,
-            false => wall_time_ms.saturating_sub(self.wall_time_ms),
-        }
-    }
-}
-
 #[derive(Debug, Clone, PartialEq)]
 pub struct Order {
-    pub destination: Destination,
-    pub credentials: Credentials,
-    /// The limit for uploading the backup that starts a chain. Segments are uploaded without a limit.
-    pub bytes_per_second_max: Option<u64>,
+    pub target: Target,
+    /// The limit for uploading the backup that starts a chain; 0 for none. Segments are uploaded without a limit.
+    pub bytes_per_second_max: u64,
 }
 
 /// The shipping job of a member, if it has one.
@@ -90,9 +52,9 @@ pub struct Shipping(Mutex<Option<Job>>);
 
 struct Job {
     order: Order,
-    shipped: watch::Receiver<Shipped>,
+    shipped: watch::Receiver<LogShipped>,
     /// The job ends when this is dropped.
-    _work: JoinSet<()>,
+    _work: AbortOnDropHandle<()>,
 }
 
 impl Shipping {
@@ -103,7 +65,7 @@ impl Shipping {
         running: Arc<Running>,
         backups: &Backups,
         order: Option<Order>,
-    ) -> Option<watch::Receiver<Shipped>> {
+    ) -> Option<watch::Receiver<LogShipped>> {
         let mut job = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let (Some(job), Some(order)) = (&*job, &order)
             && job.order == *order
@@ -112,9 +74,9 @@ impl Shipping {
         }
         *job = None;
         let order = order?;
-        let (sender, shipped) = watch::channel(Shipped {
-            is_starting: true,
-            ..Shipped::default()
+        let (sender, shipped) = watch::channel(LogShipped {
+            starting: true,
+            ..LogShipped::default()
         });
         let shipper = Shipper {
             running,
@@ -122,18 +84,16 @@ impl Shipping {
             order: order.clone(),
             shipped: sender,
         };
-        let mut work = JoinSet::new();
-        work.spawn(shipper.run());
         *job = Some(Job {
             order,
             shipped: shipped.clone(),
-            _work: work,
+            _work: AbortOnDropHandle::new(tokio::spawn(shipper.run())),
         });
         Some(shipped)
     }
 
     /// Returns the progress, or `None` while this member has no order to ship.
-    pub fn shipped(&self) -> Option<Shipped> {
+    pub fn shipped(&self) -> Option<LogShipped> {
         let job = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         job.as_ref().map(|job| job.shipped.borrow().clone())
     }
@@ -166,7 +126,7 @@ struct Shipper {
     running: Arc<Running>,
     backups: Backups,
     order: Order,
-    shipped: watch::Sender<Shipped>,
+    shipped: watch::Sender<LogShipped>,
 }
 
 impl Shipper {
@@ -176,13 +136,13 @@ impl Shipper {
         hold.behind(0);
         let mut pause = None;
         loop {
-            let before = self.shipped.borrow().last;
+            let before = self.shipped.borrow().shipped_to;
             let is_given_up = pause.is_some_and(|pause| pause >= GIVE_UP_PAUSE);
             let Err(error) = self.ship(is_given_up, &hold).await;
             tracing::warn!(%error, "the log is not shipped");
             self.shipped
                 .send_modify(|shipped| shipped.problem = error.to_string());
-            let has_progressed = self.shipped.borrow().last != before;
+            let has_progressed = self.shipped.borrow().shipped_to != before;
             let next = next_pause(pause, has_progressed);
             pause = Some(next);
             tokio::time::sleep(next).await;
@@ -193,15 +153,11 @@ impl Shipper {
     /// a new one is started.
     async fn ship(&self, is_given_up: bool, hold: &Hold) -> Result<Infallible, Error> {
         let identity = self.running.home.stamp().identity;
-        let order = &self.order;
-        let archive = Archive {
-            lineage: lineage(&identity.cluster_id, identity.incarnation)?,
-            bucket: order.destination.connect(&order.credentials).await?,
-        };
+        let archive = self.order.target.archive(&identity).await?;
         // If the bucket was away for less time than the log reaches back, its newest segment begins within
         // the log.
         let near = self.running.log.index_within(u64::MAX);
-        let bound = order.bytes_per_second_max;
+        let bound = Some(self.order.bytes_per_second_max);
         let mut at = match chain::tail(&archive, near, is_given_up).await? {
             Tail::Open(end) => self.go_on_behind(&archive, end).await?,
             Tail::Nothing => self.start_chain(&archive, None, bound, hold).await?,
@@ -215,7 +171,7 @@ impl Shipper {
             match is_idle {
                 // The entries that wait may already be purged. Then a whole backup must come first, so
                 // shipping does not count as working yet.
-                false => self.tell(|shipped| shipped.place(&at)),
+                false => self.tell(|shipped| place(shipped, &at)),
                 true => self.note(&at, None),
             }
             let news = progress.wait_for(|progress| {
@@ -287,14 +243,14 @@ impl Shipper {
             false => 0,
         };
         self.tell(|shipped| {
-            shipped.place(at);
-            shipped.is_starting = false;
+            place(shipped, at);
+            shipped.starting = false;
             shipped.behind_ms = behind_ms - behind_ms % MINUTE_MS;
             shipped.problem.clear();
         });
     }
 
-    fn tell(&self, change: impl FnOnce(&mut Shipped)) {
+    fn tell(&self, change: impl FnOnce(&mut LogShipped)) {
         self.shipped.send_if_modified(|shipped| {
             let before = shipped.clone();
             change(shipped);
@@ -310,7 +266,7 @@ impl Shipper {
         hold: &Hold,
     ) -> Result<End, Error> {
         self.tell(|shipped| {
-            shipped.is_starting = true;
+            shipped.starting = true;
             shipped.problem.clear();
         });
         let source = self.running.as_ref();
@@ -338,11 +294,18 @@ impl Shipper {
         };
         self.shipped.send_modify(|shipped| {
             shipped.chains_started += u64::from(start.is_new);
-            shipped.gap_ms = start.gap_ms.or(shipped.gap_ms);
-            shipped.chain_from_ms = Some(start.end.wall_time_ms);
+            if let Some(gap_ms) = start.gap_ms {
+                (shipped.gap_from_ms, shipped.gap_to_ms) = gap_ms;
+            }
+            shipped.chain_from_ms = start.end.wall_time_ms;
         });
         Ok(start.end)
     }
+}
+
+fn place(shipped: &mut LogShipped, at: &End) {
+    shipped.shipped_to = Some(log_id(at.last));
+    shipped.wall_time_ms = at.wall_time_ms;
 }
 
 /// Returns how far the bucket is behind the store. The store's clock stands still while nothing is written

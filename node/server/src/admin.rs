@@ -4,20 +4,18 @@
 //! seconds as a sign of life.
 
 use std::collections::BTreeMap;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures::Stream;
+use futures::stream::BoxStream;
 use taskstore_api::v1;
 use taskstore_api::v1::admin_server::Admin;
 use tonic::{Request, Response, Status};
 
 use super::admin_backup;
-use member::Member;
 use member::changes::Changes;
-use member::level::RaiseError;
-use member::running::{HandOverError, Running};
+use member::running::{OrderError, Running};
+use member::{Member, log_id};
 use raft::membership::{Change, ChangeError};
 use storage::types::MemberName;
 
@@ -28,6 +26,8 @@ const STATUS_EVERY: Duration = Duration::from_secs(5);
 /// How long a hand-over of leadership may take before the caller is told that no member took over.
 const HAND_OVER_PATIENCE: Duration = Duration::from_secs(5);
 
+pub type Reports<T> = BoxStream<'static, Result<T, Status>>;
+
 /// The admin service of one member.
 pub struct AdminService {
     pub member: Arc<Member>,
@@ -35,9 +35,9 @@ pub struct AdminService {
 
 #[tonic::async_trait]
 impl Admin for AdminService {
-    type WatchStatusStream = Pin<Box<dyn Stream<Item = Result<v1::MemberStatus, Status>> + Send>>;
-    type BackupStream = admin_backup::BackupStream;
-    type ShipLogStream = admin_backup::ShipLogStream;
+    type WatchStatusStream = Reports<v1::MemberStatus>;
+    type BackupStream = Reports<v1::BackupProgress>;
+    type ShipLogStream = Reports<v1::LogShipped>;
 
     async fn watch_status(
         &self,
@@ -144,7 +144,7 @@ impl Admin for AdminService {
         let member_ids = running
             .reserve_members(request.operation_id, request.count)
             .await
-            .map_err(|error| Status::unavailable(error.to_string()))?;
+            .map_err(|error| order_status(error.into()))?;
         Ok(Response::new(v1::ReserveMembersResponse { member_ids }))
     }
 
@@ -166,10 +166,7 @@ impl Admin for AdminService {
         running
             .hand_over(to, HAND_OVER_PATIENCE)
             .await
-            .map_err(|error| match error {
-                HandOverError::Refused(_) => Status::failed_precondition(error.to_string()),
-                HandOverError::NotInTime(_) => Status::unavailable(error.to_string()),
-            })?;
+            .map_err(order_status)?;
         let deadline = Instant::now() + HAND_OVER_PATIENCE;
         let mut watch = consensus.watch_metrics();
         loop {
@@ -210,7 +207,7 @@ impl Admin for AdminService {
         self.running()?
             .raise_feature_level(level)
             .await
-            .map_err(raise_status)?;
+            .map_err(order_status)?;
         Ok(Response::new(v1::RaiseFeatureLevelResponse {}))
     }
 
@@ -224,12 +221,8 @@ impl Admin for AdminService {
             .cut_now()
             .await
             .map_err(Status::unavailable)?;
-        let position = snapshot.position();
         Ok(Response::new(v1::SnapshotResponse {
-            log_id: Some(v1::LogId {
-                term: position.term,
-                index: position.index,
-            }),
+            log_id: Some(log_id(snapshot.position())),
             bytes: snapshot.bytes,
             state_hash: format!("{:032x}", snapshot.header.state_hash),
         }))
@@ -276,7 +269,7 @@ impl Admin for AdminService {
         let access = request.into_inner().access;
         let access = access.as_ref().map(state::access::read::access).transpose();
         let access = access.map_err(|malformed| Status::invalid_argument(malformed.0))?;
-        self.member.set_access(access).await.map_err(raise_status)?;
+        self.member.set_access(access).await.map_err(order_status)?;
         Ok(Response::new(v1::SetAccessResponse {}))
     }
 }
@@ -337,14 +330,15 @@ fn membership_status(error: ChangeError) -> Status {
     }
 }
 
-fn raise_status(error: RaiseError) -> Status {
+fn order_status(error: OrderError) -> Status {
+    let text = error.to_string();
     match error {
-        RaiseError::Refused(_) => Status::failed_precondition(error.to_string()),
-        RaiseError::NotCommitted(_) => Status::unavailable(error.to_string()),
+        OrderError::Refused(_) => Status::failed_precondition(text),
+        OrderError::NotCommitted(_) | OrderError::NotInTime(_) => Status::unavailable(text),
     }
 }
 
-fn missing(field: &str) -> Status {
+pub(super) fn missing(field: &str) -> Status {
     Status::invalid_argument(format!("{field} is required"))
 }
 

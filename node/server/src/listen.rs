@@ -116,10 +116,9 @@ pub async fn serve(
         };
         let connection = Connection {
             router: router.clone(),
-            security: settings.security.clone(),
+            settings: settings.clone(),
             watcher: graceful.watcher(),
             open: Open::new(settings.connections.clone()),
-            refused: settings.connections_refused.clone(),
             permit,
             stop: stop.clone(),
         };
@@ -159,10 +158,9 @@ impl Drop for Open {
 
 struct Connection {
     router: axum::Router,
-    security: Security,
+    settings: Settings,
     watcher: Watcher,
     open: Open,
-    refused: Counter,
     permit: OwnedSemaphorePermit,
     stop: CancellationToken,
 }
@@ -173,7 +171,7 @@ impl Connection {
             tracing::debug!(%error, "a connection was lost at once");
             return;
         }
-        match &self.security {
+        match &self.settings.security {
             Security::Plain => self.http(socket, None).await,
             Security::Tls(provider) => {
                 let (config, trust) = provider();
@@ -186,11 +184,11 @@ impl Connection {
                         trust.run_until_cancelled(self.http(stream, name)).await;
                     }
                     Ok(Err(error)) => {
-                        self.refused.inc();
+                        self.settings.connections_refused.inc();
                         tracing::debug!(%error, "a TLS handshake failed");
                     }
                     Err(_) => {
-                        self.refused.inc();
+                        self.settings.connections_refused.inc();
                         tracing::debug!("a TLS handshake took too long");
                     }
                 }

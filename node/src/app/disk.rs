@@ -12,6 +12,7 @@ use limits::SPILL_FREE_BYTES_MIN;
 use member::config::Config;
 use member::{Member, Phase};
 use service::metrics::Metrics;
+use storage::background::blocking;
 use storage::codec::log_id;
 use storage::files::is_damage;
 use storage::identity::{Content, Home, Identity, Lineage, Volume};
@@ -83,7 +84,7 @@ async fn open_disk(member: &Arc<Member>, metrics: &Arc<Metrics>) -> Result<Disk,
             }
             let (volume, identity) = (volume.clone(), identity.clone());
             let geometry = Geometry::for_budget(config.log_budget_bytes);
-            blocking(move || Ok(volume.format(identity, geometry)?)).await?
+            blocking(move || volume.format(identity, geometry)).await?
         }
     };
     let flush_seconds = metrics.log_flush_seconds.clone();
@@ -158,7 +159,7 @@ pub async fn load<D: log::disk::Disk>(
             store.snapshots().clear_installing()?;
         }
         store.stamp_feature_level_in(stamped);
-        Ok(store)
+        Ok::<_, StartError>(store)
     });
     Ok(Loaded {
         log: started.log,
@@ -211,7 +212,7 @@ async fn choose<D: log::disk::Disk>(
 /// store has a feature level above those that this build knows, because any format may then be a different one.
 pub async fn stamped(volume: &Arc<Volume>) -> Result<Option<Home>, StartError> {
     let volume = volume.clone();
-    let Content::Stamped(home) = blocking(move || Ok(volume.content()?)).await? else {
+    let Content::Stamped(home) = blocking(move || volume.content()).await? else {
         return Ok(None);
     };
     match home.stamp().feature_level {
@@ -224,7 +225,7 @@ pub async fn stamped(volume: &Arc<Volume>) -> Result<Option<Home>, StartError> {
 /// good.
 pub async fn finish_switch(volume: &Arc<Volume>, home: &Home) -> Result<(), StartError> {
     let (volume, home) = (volume.clone(), home.clone());
-    blocking(move || Ok(volume.finish_switch(&home)?)).await
+    Ok(blocking(move || volume.finish_switch(&home)).await?)
 }
 
 /// Opens the volume and takes its lock. Waits for the previous container, which may still be ending.
@@ -232,25 +233,16 @@ pub async fn open_volume(member: &Member) -> Result<Arc<Volume>, StartError> {
     let mut said = false;
     loop {
         let root = member.config.data_dir.clone();
-        match blocking(move || Ok(Volume::open(&root)?)).await {
-            Err(StartError::Io(error)) if error.kind() == io::ErrorKind::ResourceBusy => {
+        match blocking(move || Volume::open(&root)).await {
+            Err(error) if error.kind() == io::ErrorKind::ResourceBusy => {
                 if !std::mem::replace(&mut said, true) {
                     tracing::warn!(%error, "waiting for the volume");
                 }
                 tokio::time::sleep(LOCK_RETRY).await;
             }
-            opened => return opened.map(Arc::new),
+            opened => return Ok(Arc::new(opened?)),
         }
     }
-}
-
-/// Runs blocking work off the async threads, so that probes and signals are answered meanwhile.
-pub async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, StartError> + Send + 'static,
-) -> Result<T, StartError> {
-    tokio::task::spawn_blocking(work)
-        .await
-        .map_err(io::Error::other)?
 }
 
 pub fn of_read(doing: &str, error: io::Error) -> StartError {

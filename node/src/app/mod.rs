@@ -317,7 +317,7 @@ async fn leave(member: &Member, running: &Running, ports: &Ports, stop: &Stop) {
         hand_over(running).await;
         // If no member takes over, nobody serves the clients now. Then the sooner this member restarts, the
         // better.
-        if leads(running) {
+        if running.leads() {
             break;
         }
         tokio::select! {
@@ -330,13 +330,9 @@ async fn leave(member: &Member, running: &Running, ports: &Ports, stop: &Stop) {
     }
 }
 
-fn leads(running: &Running) -> bool {
-    matches!(running.consensus.role(), Role::Leads { .. })
-}
-
 /// Hands over leadership, if this member leads, so that clients need not wait for an election.
 async fn hand_over(running: &Running) {
-    if !leads(running) {
+    if !running.leads() {
         return;
     }
     let begun = Instant::now();

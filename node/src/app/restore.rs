@@ -17,17 +17,16 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use taskstore_api::v1;
-use tokio::sync::watch;
 
 use super::disk;
 use super::inspect;
 use backup::claims::{begin_reading, claim, has_read};
 use backup::error::Error;
 use backup::layout::lineage;
-use backup::progress::{Noted, Progress};
+use backup::progress::Noted;
 use backup::restore::{Facts, restore};
 use member::config::RestoreOrder;
-use member::{Member, Phase};
+use member::{Member, Phase, log_id};
 use storage::identity::{RESTORING, Volume};
 use storage::log::Geometry;
 use storage::rewrite::Successor;
@@ -89,34 +88,32 @@ async fn restore_and_look(member: &Member, order: &RestoreOrder) -> Result<Phase
     Ok(phase)
 }
 
+/// Fills the volume, and reports progress in the member's status, at most once per `REPORT_PAUSE`.
 async fn fill_noting(
     member: &Member,
     volume: &Arc<Volume>,
     order: &RestoreOrder,
 ) -> Result<(), Error> {
     let noted = Noted::default();
-    let progress = noted.watch();
+    let mut progress = noted.watch();
+    let tell = async {
+        loop {
+            let now = progress.borrow_and_update().clone();
+            member.note_restore(v1::RestoreStatus {
+                bytes_done: now.bytes_done,
+                bytes_total: now.bytes_total,
+                ..v1::RestoreStatus::default()
+            });
+            tokio::time::sleep(REPORT_PAUSE).await;
+            // The wait cannot fail, because `noted` outlives this loop.
+            let _ = progress.changed().await;
+        }
+    };
     let log = Geometry::for_budget(member.config.log_budget_bytes);
     let successor = disk::successor(&member.config, log);
     tokio::select! {
         filled = fill(volume, successor, order, &noted) => filled.map(drop),
-        () = tell(member, progress) => Ok(()),
-    }
-}
-
-/// Reports progress in the member's status, at most once per `REPORT_PAUSE`. Never returns.
-async fn tell(member: &Member, mut progress: watch::Receiver<Progress>) {
-    loop {
-        let now = *progress.borrow_and_update();
-        member.note_restore(v1::RestoreStatus {
-            bytes_done: now.bytes_done,
-            bytes_total: now.bytes_total,
-            ..v1::RestoreStatus::default()
-        });
-        tokio::time::sleep(REPORT_PAUSE).await;
-        if progress.changed().await.is_err() {
-            std::future::pending().await
-        }
+        never = tell => never,
     }
 }
 
@@ -194,10 +191,7 @@ fn read_note(folder: &Path) -> io::Result<Option<Note>> {
 fn facts_message(Note { facts, is_claimed }: Note) -> v1::RestoredFacts {
     v1::RestoredFacts {
         backup: facts.backup.to_string(),
-        log_id: Some(v1::LogId {
-            term: facts.log_id.term,
-            index: facts.log_id.index,
-        }),
+        log_id: Some(log_id(facts.log_id)),
         wall_time_ms: facts.wall_time_ms,
         state_hash: facts.state_hash,
         tasks: facts.tasks,

@@ -18,9 +18,10 @@
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
-use super::disk::{self, blocking, of_read, stamped};
+use super::disk::{self, of_read, stamped};
 use super::inspect;
 use member::{Member, Phase};
+use storage::background::blocking;
 use storage::identity::{Home, Identity, Stamp, Volume};
 use storage::log::disk::ReadOnlyDisk;
 use storage::log::{LogHooks, end_process};
@@ -78,7 +79,7 @@ async fn rewrite_and_look(member: &Member, before: Option<u64>) -> Result<Phase,
 /// Deletes everything but the log and this snapshot. Returns false if there is nothing to delete.
 async fn make_room(home: Home, kept: Option<SnapshotHandle>) -> Result<bool, StartError> {
     tracing::warn!("the disk is full: what can be had again is removed");
-    blocking(move || Ok(spare(&home, kept.as_ref())?)).await
+    Ok(blocking(move || spare(&home, kept.as_ref())).await?)
 }
 
 /// Accepts whichever member of an earlier incarnation has left the volume, even one that was removed.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use object_store::memory::InMemory;
+use taskstore_api::v1::BackupPhase;
 
 use super::rig::{
     CLUSTER, Fate, Fated, bucket_over, cut, cut_at_level, lineage, name, objects, order, ours,
@@ -21,7 +22,7 @@ use crate::layout;
 use crate::list::{archives, backups};
 use crate::log::replay::Upto;
 use crate::manifest::ManifestRef;
-use crate::progress::{Noted, Phase};
+use crate::progress::Noted;
 use crate::restore::{Wanted, restore};
 use crate::retention::Keep;
 use crate::verify::verify;
@@ -70,10 +71,10 @@ async fn what_comes_back_is_the_snapshot_that_went() {
         assert_eq!(manifest.snapshot.state_hash, state_hash);
         assert_eq!((manifest.parts.len(), manifest.counts.tasks), (3, 29));
         assert_eq!(manifest.previous, asked.previous);
-        let last = *progress.borrow();
+        let last = progress.borrow().clone();
         assert_eq!(
-            (last.phase, last.bytes_done),
-            (Phase::Verifying, cut.handle.bytes)
+            (last.phase(), last.bytes_done),
+            (BackupPhase::Verifying, cut.handle.bytes)
         );
 
         let noted = Noted::default();

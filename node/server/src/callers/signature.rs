@@ -5,8 +5,8 @@ use http::header::{AUTHORIZATION, HOST};
 use http::request::Parts;
 use http::{HeaderMap, Uri};
 use jiff::Timestamp;
-use ring::digest::{SHA256, digest};
 use ring::hmac::{self, HMAC_SHA256, Key};
+use taskstore_api::tls::sha256_hex;
 
 use crate::error::{Case, Problem};
 
@@ -59,7 +59,7 @@ impl<'a> Signature<'a> {
                 "the signature is refused: its time is more than 15 minutes from that of the store";
             return Err(Problem::new(Case::TokenExpired, detail));
         }
-        let hash = hex(digest(&SHA256, self.request(head, body).as_bytes()).as_ref());
+        let hash = sha256_hex(self.request(head, body).as_bytes());
         let text = format!("{WAY}\n{}\n{}\n{hash}", self.date, self.scope);
         let key = format!("AWS4{}", secret.unwrap_or_default()).into_bytes();
         let key = self.scope.split('/').fold(key, |key, part| {
@@ -87,11 +87,7 @@ impl<'a> Signature<'a> {
             let words: Vec<_> = value.split_whitespace().collect();
             text += &format!("{name}:{}\n", words.join(" "));
         }
-        text + &format!(
-            "\n{}\n{}",
-            self.headers,
-            hex(digest(&SHA256, body).as_ref())
-        )
+        text + &format!("\n{}\n{}", self.headers, sha256_hex(body))
     }
 }
 

@@ -16,14 +16,10 @@ impl Signer {
     /// Makes a new key.
     pub fn new(id: &str) -> Signer {
         let (way, chance) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
-        let pair = EcdsaKeyPair::generate_pkcs8(way, &chance)
-            .map_err(|unknown| unknown.to_string())
-            .and_then(|new| {
-                let pair = EcdsaKeyPair::from_pkcs8(way, new.as_ref(), &chance);
-                pair.map_err(|refused| refused.to_string())
-            });
+        let new = EcdsaKeyPair::generate_pkcs8(way, &chance);
+        let new = new.expect("the system has randomness for a key");
         Signer {
-            pair: pair.expect("the system has randomness for a key"),
+            pair: EcdsaKeyPair::from_pkcs8(way, new.as_ref(), &chance).expect("ring made the key"),
             id: id.to_owned(),
         }
     }
