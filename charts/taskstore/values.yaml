@@ -111,9 +111,9 @@ metrics:
     # Greatest age of the newest backup, in seconds, for clusters without log shipping. The default of a day and a
     # half suits nightly backups.
     backupAgeSecondsMax: 129600
-    # Longest wait of an available task for a worker, in seconds. Used only with `podMonitor`, as the next one.
+    # Longest wait of an available task for a worker, in seconds. The alert needs `podMonitor`.
     taskAgeSecondsMax: 3600
-    # Available tasks of a queue from which on its growth is reported.
+    # A queue's growth is reported only above this many available tasks. The alert needs `podMonitor`.
     backlogMin: 1000
     # Where you serve a copy of this repository, ending with `/`. Each alert links to a page of its `docs` folder.
     docsUrl: ""

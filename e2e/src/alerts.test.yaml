@@ -1,4 +1,4 @@
-# What the alerts of the chart say about given metrics, for `promtool test rules`. Every test names all alerts that
+# Tests for `promtool test rules`: which alerts of the chart fire for given metrics. Every test names all alerts that
 # fire, so one that fires for a healthy store fails a test.
 rule_files: [alerts.yaml]
 evaluation_interval: 1m

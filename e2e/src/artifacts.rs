@@ -1,5 +1,5 @@
-//! What others install without these sources. `cargo images` pushes both images to a registry; `cargo artifacts` writes
-//! all files of a release and can push the images, too.
+//! Images and files for people who install without these sources. `cargo images` pushes both images to a registry;
+//! `cargo artifacts` writes all files of a release and can push the images, too.
 
 use crate::images::{self, Architecture};
 use crate::process::{output, program};
@@ -197,7 +197,7 @@ async fn wheel(folder: &Path) -> Result<()> {
     output(&mut wheel).await.map(drop)
 }
 
-/// Writes what the programs are made of, as CycloneDX defines it.
+/// Writes the list of the programs' dependencies, in the format of CycloneDX.
 async fn parts_list(folder: &Path) -> Result<()> {
     let mut tree = cargo(&["tree", "--locked", "--edges=normal", "--target=all"]);
     tree.args(["--package=taskstore-node", "--package=taskstore-operator"]);
@@ -249,7 +249,7 @@ fn reference(registry: &str, name: &str) -> String {
     format!("{registry}/{name}:{VERSION}")
 }
 
-/// Names of images have no capitals, but those of an account may.
+/// Returns the registry in lower case: the name of an account may have capitals, but the name of an image must not.
 fn registry(given: &str) -> Result<String> {
     let registry = given.trim_end_matches('/').to_lowercase();
     let fits = |c: char| c.is_ascii_alphanumeric() || "-._:/[]".contains(c);

@@ -56,7 +56,8 @@ impl Request {
         pods?.first().map(String::as_str)
     }
 
-    /// Whether the operator only makes sure that a store still has its Secrets. Before it acts, it reads the store again.
+    /// Whether this is a read by which the operator checks that a store still has its Secrets. A read of the store
+    /// itself counts, because the operator makes one before it acts.
     pub fn is_look_at_secrets(&self) -> bool {
         let read = ["secrets", "configmaps", "taskstoreclusters"];
         self.verb == "get" && read.contains(&self.resource())

@@ -13,11 +13,11 @@ pub const QUICKLY: &str = "-gcflags=all=-l -dwarf=false";
 const HELM: &str = "v4.3.1";
 const VERSITYGW: &str = "v1.8.0";
 const ACTIONLINT: &str = "v1.7.11";
-/// The last one for the Node.js of Debian 12.
+/// The last version of Azurite that runs on the Node.js of Debian 12.
 const AZURITE: &str = "3.35.0";
 /// The dependencies of Azurite are those of this date.
 const AZURITE_BEFORE: &str = "--before=2025-12-01";
-/// Neither needs another package.
+/// Neither library has dependencies of its own.
 const BROWSER_LIBRARIES: [&str; 2] = ["playwright-core@1.60.0", "axe-core@4.14.1"];
 
 /// The S3 server.
@@ -89,7 +89,7 @@ pub async fn browser_libraries() -> Result<PathBuf> {
     packages("browser", &BROWSER_LIBRARIES).await
 }
 
-/// The folder with what these arguments make npm install.
+/// Returns a folder in which npm has installed the packages that these arguments name.
 async fn packages(name: &str, wanted: &[&str]) -> Result<PathBuf> {
     host::bring(&[("nodejs", "node"), ("npm", "npm")]).await?;
     let key = wanted
@@ -151,7 +151,7 @@ pub async fn installed(name: &str, package: &str, version: &str, long: &str) -> 
 
 pub fn go<const N: usize>(arguments: [&str; N]) -> tokio::process::Command {
     let mut command = program("go", arguments);
-    // No C: the programs run on any Linux and in an empty image.
+    // Without C the programs run on any Linux and in an empty image.
     command.env("CGO_ENABLED", "0");
     command
 }

@@ -1,4 +1,4 @@
-//! Built things outside the tree, found again by the hash of all that went into them.
+//! A cache of build results outside the tree. Each is found by the hash of all its inputs.
 //!
 //! An entry is a folder that appears by one rename, so a killed build leaves only a temporary
 //! folder, which the next build of that name removes.
@@ -9,7 +9,7 @@ use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-/// Older entries of one name kept beside the newest: enough to switch between branches.
+/// How many older entries of one name are kept beside the newest, so that switching branches needs no new build.
 const OLDER_KEPT: usize = 3;
 
 /// `$XDG_CACHE_HOME/taskstore`, or `~/.cache/taskstore`.

@@ -17,14 +17,14 @@ use serde::de::DeserializeOwned;
 use serde_norway::{Deserializer, Value, from_value};
 use std::path::{Path, PathBuf};
 
-/// A release and its namespace: the usual ones, and names that Helm and Kubernetes allow as well. Without quotes YAML
-/// takes this namespace for a number.
+/// A release and its namespace: the usual ones, and names that Helm and Kubernetes allow as well. YAML reads the
+/// namespace `1e3` as a number unless it is quoted.
 const PLACES: [(&str, &str); 2] = [("taskstore", "taskstore-system"), ("2.store", "1e3")];
 
 /// The values with which the operator's chart has alerts, monitors and dashboards.
 const MOST: &str = "taskstore/ci/most-values.yaml";
 
-/// What the charts must contain with some of the files.
+/// Texts that the rendered chart must contain, by file of values.
 const WANTED: &[(&str, &[&str])] = &[
     (
         MOST,
@@ -76,7 +76,7 @@ pub async fn check() -> Result<()> {
     Ok(())
 }
 
-/// Returns none, for the defaults, and each file of values.
+/// Returns each file of values, and `None` for the defaults.
 fn values(chart: &Path) -> Result<Vec<Option<PathBuf>>> {
     let entries = std::fs::read_dir(chart.join("ci"))?;
     let files = entries.map(|entry| Ok(Some(entry?.path())));

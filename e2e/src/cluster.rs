@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 /// Where a Kubernetes comes from: the harness or the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// On this machine: nodes may be killed. Whoever made it may also take it down.
+    /// The cluster on this machine, whose nodes may be killed. The run that made it may also take it down.
     Local(local::Found),
-    /// The user's: we only add and remove objects of our own.
+    /// A cluster of the user's, in which the harness only adds and removes objects of its own.
     Given,
 }
 
@@ -23,7 +23,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// The given cluster, or the local one, brought up when it is not.
+    /// Opens the given cluster, or else the local one, which is brought up if it does not run.
     pub async fn open(kubeconfig: Option<&Path>) -> Result<Self> {
         let Some(path) = kubeconfig else {
             let found = local::up().await?;
@@ -62,7 +62,7 @@ impl Cluster {
         feed(&mut self.command(&self.kubectl, arguments), input).await
     }
 
-    /// A kubectl that the caller starts itself, because it goes on beside other things.
+    /// Returns a kubectl command that the caller starts itself, to run it in the background.
     pub fn kubectl_command(&self, arguments: &[&str]) -> tokio::process::Command {
         self.command(&self.kubectl, arguments)
     }
@@ -82,8 +82,8 @@ impl Cluster {
         Ok(kube::Client::try_from(config(&self.kubeconfig).await?)?)
     }
 
-    /// A client that shows every refusal: the other tries again by itself when the server says
-    /// "too many requests", which is also how an eviction is refused.
+    /// Returns a client that shows every refusal. The usual client retries after "too many requests", which is also how
+    /// an eviction is refused.
     pub async fn client_without_retries(&self) -> Result<kube::Client> {
         let mut config = config(&self.kubeconfig).await?;
         config.default_retry = false;
@@ -114,7 +114,7 @@ impl Cluster {
 
 /// Returns how a client reaches the cluster of a kubeconfig.
 pub async fn config(kubeconfig: &Path) -> Result<kube::Config> {
-    // The process-wide choice is needed once; a second caller finds it made.
+    // The provider is chosen once for the process. The error of a second call does no harm.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let config = kube::config::Kubeconfig::read_from(kubeconfig)?;
     let options = kube::config::KubeConfigOptions::default();

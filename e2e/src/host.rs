@@ -1,12 +1,12 @@
-//! What this machine must offer: root and Linux tools. On Debian missing
-//! packages are installed, after saying so; anywhere else the error names what is missing.
+//! Checks that this machine offers root and the Linux tools. On Debian, missing packages are announced and installed;
+//! anywhere else the error names what is missing.
 
 use crate::process::{find, output, program};
 use crate::progress::{say, step};
 use anyhow::{Result, bail};
 use std::path::Path;
 
-/// A file that shows that a Debian package is there.
+/// Debian packages, each with a program or file that shows that it is installed.
 const PACKAGES: &[(&str, &str)] = &[
     ("buildah", "buildah"),
     ("catatonit", "catatonit"),
@@ -31,7 +31,7 @@ const LOCK_WAIT: &str = "-oDPkg::Lock::Timeout=300";
 pub async fn prepare() -> Result<()> {
     require_root()?;
     bring(PACKAGES).await?;
-    // Built-in or already loaded is the common case, and failing here shows better later.
+    // A failure is ignored: the modules are mostly built in or loaded, and a missing one gives a clearer error later.
     let _ = output(&mut program(
         "modprobe",
         [

@@ -14,14 +14,14 @@ use tokio::sync::OnceCell;
 /// Largest size of an image, packed or unpacked. We aim at 25 MiB; the
 /// clients of three object stores have taken the member's beyond that.
 pub const BYTES_MAX: u64 = 28 * 1024 * 1024;
-/// Where local images seem to come from; nothing is ever pulled from there.
+/// The registry in the names of local images. Nothing is ever pulled from it.
 const REGISTRY: &str = "taskstore.local";
 
 /// An image archive and the name under which pods find it.
 #[derive(Clone, Debug)]
 pub struct Image {
-    /// `taskstore.local/<program>:<hash>`: other content is another name, so a changed program
-    /// is rolled out by any tool that compares names.
+    /// `taskstore.local/<program>:<hash>`. The name changes with the content, so any tool that compares names rolls out
+    /// a changed program.
     pub reference: String,
     pub archive: PathBuf,
 }
@@ -118,7 +118,7 @@ pub async fn push(reference: &str, archives: &[PathBuf], plain_http: bool) -> Re
     Ok(format!("{repository}@{}", fs::read_to_string(digest)?))
 }
 
-/// A processor that programs and images are made for, by its names.
+/// A processor architecture, with the names that Rust and images have for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Architecture {
     pub rust: &'static str,
@@ -137,14 +137,14 @@ impl Architecture {
         },
     ];
 
-    /// Returns that of this machine.
+    /// Returns the architecture of this machine.
     pub fn here() -> Result<Self> {
         let mut all = Self::ALL.into_iter();
         let here = all.find(|one| one.rust == std::env::consts::ARCH);
         here.context("images are made for x86-64 and arm64")
     }
 
-    /// Returns the one that this machine does not have.
+    /// Returns the architecture that this machine does not have.
     pub fn other() -> Result<Self> {
         let here = Self::here()?;
         let mut all = Self::ALL.into_iter();
@@ -152,7 +152,7 @@ impl Architecture {
     }
 }
 
-/// A buildah whose images vanish with it.
+/// Runs buildah with a temporary folder for its images, which is removed when this is dropped.
 struct Buildah(tempfile::TempDir);
 
 impl Buildah {
@@ -169,7 +169,7 @@ impl Buildah {
     }
 }
 
-/// The same content under another tag, as a rebuild of the same sources would be.
+/// Returns the same image under another tag, as a rebuild of the same sources would give.
 pub async fn again(image: &Image) -> Result<Image> {
     let (reference, source) = (format!("{}-again", image.reference), &image.archive);
     let key = Key::default().text(&reference).file(source)?;
@@ -191,7 +191,7 @@ pub async fn again(image: &Image) -> Result<Image> {
 
 /// How large an image is.
 pub struct Sizes {
-    /// With compressed layers: what a registry serves.
+    /// Size with compressed layers, as a registry serves the image.
     pub archive_bytes: u64,
     pub unpacked_bytes: u64,
 }
@@ -216,7 +216,7 @@ pub async fn check(image: &Image, program_name: &str) -> Result<Sizes> {
     let manifest: Layers = read_json(&blob(&index.manifests[0].digest))?;
     let config: ImageConfig = read_json(&blob(&manifest.config.digest))?;
     let user = config.config.user;
-    // A name would have to be looked up in a file that is not there.
+    // User and group must be numbers, because the image has no file in which names could be looked up.
     ensure!(
         user.split(':')
             .all(|id| id.parse().is_ok_and(|id: u32| id > 0)),
@@ -227,7 +227,7 @@ pub async fn check(image: &Image, program_name: &str) -> Result<Sizes> {
     for layer in &manifest.layers {
         let mut list = program("tar", ["--numeric-owner", "-tvf"]);
         let text = output(list.arg(blob(&layer.digest))).await?;
-        // Mode, owner, size, date, time, name.
+        // Each line has mode, owner, size, date, time and name.
         for line in text.lines() {
             let fields: Vec<&str> = line.split_whitespace().collect();
             let &[_, _, bytes, _, _, name] = fields.as_slice() else {

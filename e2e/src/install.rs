@@ -20,7 +20,7 @@ pub const CRDS_RELEASE: &str = "taskstore-crds";
 /// Lets Helm adopt objects that `kubectl apply` or an earlier release has made.
 const TAKE_OVER: &str = "--take-ownership";
 const WAIT: &str = "--timeout=180s";
-/// A story that is cut off could not put the operator's values back.
+/// Limits the play in `with_values`. If the story's own limit came first, the operator's values would not be put back.
 const PLAY_LIMIT: Duration = Duration::from_mins(8);
 
 /// Builds the images, puts them onto the nodes and applies `charts/install.yaml` with them; returns when the
@@ -34,7 +34,7 @@ pub async fn from_checkout(cluster: &Cluster) -> Result<Product> {
 
 /// Applies a manifest like `charts/install.yaml`, and returns when the operator is ready.
 pub async fn apply(cluster: &Cluster, manifest: &str) -> Result<()> {
-    // Helm's name for itself as a client: it can then take over these objects without a conflict.
+    // The field manager is that of Helm, which can then take over these objects without a conflict.
     let apply = ["apply", "--server-side", "--field-manager=helm"];
     let force = ["--force-conflicts", "-f", "-"];
     let apply = [&apply[..], &force].concat();
@@ -125,7 +125,7 @@ pub async fn charts(cluster: &Cluster, product: &Product, values: &[&str]) -> Re
     Ok(())
 }
 
-/// Plays something while the operator runs with other values, one `--set` argument; afterwards it has its own again.
+/// Runs `play` while the operator has other values, given as one `--set` argument. Puts its own values back afterwards.
 pub async fn with_values(
     cluster: &Cluster,
     values: &str,
@@ -156,7 +156,7 @@ pub async fn with_values(
         .map(drop)
 }
 
-/// A given cluster pulls from a registry: the user says what was pushed there.
+/// Returns the images that the user has pushed to the registry from which a given cluster pulls.
 fn pushed() -> Result<Product> {
     let named = |variable: &str| -> Result<Image> {
         let reference = std::env::var(variable)

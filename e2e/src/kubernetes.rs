@@ -11,7 +11,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use tokio::sync::OnceCell;
 
-/// Names the version to use. Without it, that is the packaged one if it can be had.
+/// The variable that names the version of Kubernetes. The default is the packaged version, if that can be installed.
 const CHOICE: &str = "TASKSTORE_KUBERNETES";
 const PACKAGED: &str = "1.34";
 const BUILT: &str = "1.35";

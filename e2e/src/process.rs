@@ -20,15 +20,15 @@ pub fn search_path() -> OsString {
     std::env::join_paths(folders).expect("folders of a split PATH hold no separator")
 }
 
-/// Returns how long ago this process began, or `taskstore-start`, which has started it. `cargo run` turns into the
-/// program that it has compiled, so the time of that is included.
+/// Returns the time since this process began, or since `taskstore-start` began if that has started it. The time
+/// includes compiling, because `cargo run` turns into the program that it has compiled.
 pub fn age() -> Result<Duration> {
     let first = std::env::var("TASKSTORE_STARTED_BY").unwrap_or_else(|_| "self".to_owned());
     let (own, machine) = (
         std::fs::read_to_string(format!("/proc/{first}/stat"))?,
         std::fs::read_to_string("/proc/uptime")?,
     );
-    // The second field is the program's name in brackets, the 22nd the start in ticks since the machine's own.
+    // The second field is the program's name in brackets. The 22nd is its start, in ticks since the machine's boot.
     let fields = own.rsplit(')').next().unwrap_or_default();
     let started = fields.split_whitespace().nth(19);
     let started: f64 = started.context("/proc/self/stat is short")?.parse()?;

@@ -11,12 +11,12 @@ use std::sync::LazyLock;
 
 /// The member.
 pub const NODE: &str = "taskstore";
-/// The member as the next version of it: it knows one feature level more.
+/// A member that plays the next version: it knows one more feature level.
 pub const NEXT_NODE: &str = "taskstore-next-version";
 pub const OPERATOR: &str = "taskstore-operator";
 pub const PLUGIN: &str = "kubectl-taskstore";
 
-/// How programs are built: each is an alias of cargo, with the folder that its profile has.
+/// How programs are built. Each way is an alias of cargo, and has the folder of its profile.
 #[derive(Clone, Copy, Debug)]
 pub enum Build {
     /// For the demo and the stories.
@@ -72,7 +72,7 @@ pub async fn compile_for(
         .collect())
 }
 
-/// Compiles an example as quickly, and returns where it lies.
+/// Compiles an example with the quick profile, and returns its path.
 pub async fn example(name: &str) -> Result<PathBuf> {
     let step = format!("Compile the example {name}");
     let folder = run(Build::Quick, &step, ["--example", name]).await?;

@@ -15,13 +15,13 @@ use tokio::process::Command;
 /// The package in the checkout.
 pub const PACKAGE: &str = "node/api/python";
 const PAGE: &str = "docs/python.md";
-/// Ends the page together with its background jobs.
+/// The time limit of the page, which also ends its background jobs.
 const SECONDS_MAX: &str = "120";
 const TESTS_AT_A_TIME: &str = "-n8";
 
 /// The libraries and tools that the package names.
 pub struct Tools {
-    /// What `install` has filled.
+    /// The folder that `install` has filled.
     pub folder: PathBuf,
 }
 

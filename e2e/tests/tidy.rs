@@ -20,7 +20,7 @@ const PURE: &[&str] = &[
 ];
 /// Programs that print are not the pure part of their crate.
 const NOT_PURE: &[&str] = &["crds/src/bin"];
-/// What a decision must not touch: waiting, the clock, chance, the cluster, disk engines, consensus.
+/// Words that a decision must not use: they wait, or reach the clock, chance, the cluster, disk engines or consensus.
 const IMPURE: &[&str] = &[
     "async fn",
     ".await",
@@ -45,7 +45,7 @@ const SEES_OPENRAFT: &[&str] = &[
     "node/src/app/crashes",
     "node/tests",
 ];
-/// Promises instead of code.
+/// Marks of code or tests that are left unfinished.
 const STUBS: &[&str] = &["todo!(", "unimplemented!(", "#[ignore"];
 /// A test that takes more than `cargo test` has says which part runs it.
 const RUN_BY_A_PART: &str = "#[ignore = \"cargo verify ";
@@ -189,7 +189,7 @@ fn within(path: &Path, folders: &[&str]) -> bool {
     folders.iter().any(|folder| path.starts_with(folder))
 }
 
-/// Lines with their numbers, without comments, up to a file's own tests: those may do as they like.
+/// Returns the numbered lines without comments, up to a file's own tests, which the rules do not cover.
 fn code(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let begin = ["mod tests {", "pub(crate) mod tests {"];
     let begin = begin.map(|begin| text.find(&format!("\n#[cfg(test)]\n{begin}")));

@@ -451,7 +451,7 @@ async fn a_failed_write_or_fsync_ends_the_log_at_once_and_loses_nothing_acknowle
             (Fail::Write(at), NEVER),
             (Fail::Sync(at), NEVER),
             (Fail::Full(at), NEVER),
-            // With these options frames that no caller waits for, and the mark, fail as well.
+            // Without a quiet time, the faults also hit the mark and frames that no caller waits for.
             (Fail::Write(at), Duration::ZERO),
             (Fail::Sync(at), Duration::ZERO),
         ] {

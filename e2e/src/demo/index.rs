@@ -5,7 +5,7 @@ use crate::process::{output, program};
 use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
 
-/// What a worker finds out about one package. This is the task's result.
+/// The result of a task: the facts that a worker reads about one package.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
     pub package: String,

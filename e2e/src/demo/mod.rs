@@ -34,7 +34,7 @@ const REPLICAS: i32 = 3;
 const PRODUCERS: usize = 3;
 const WORKERS: usize = 4;
 const SHOW_EVERY: Duration = Duration::from_secs(2);
-/// No kill of this demo may stop all work for so long: what is missing then is lost.
+/// If no task is settled for this time, the remaining ones count as lost. No kill of the demo stops work for as long.
 const STANDSTILL: Duration = Duration::from_secs(90);
 
 #[derive(Args, Debug)]
@@ -81,7 +81,7 @@ pub async fn main(settings: &Settings) -> Result<ExitCode> {
     })
 }
 
-/// The whole of it, in a namespace that is there and empty.
+/// Plays the whole demo in a namespace that exists and is empty.
 pub async fn play(cluster: &Cluster, namespace: &str, tasks: Option<usize>) -> Result<Report> {
     let mut stanzas = step("Read the Debian package index", index::stanzas()).await?;
     stanzas.truncate(tasks.unwrap_or(usize::MAX));
@@ -141,7 +141,7 @@ async fn apply(store: &Store) -> Result<()> {
     store.ready(REPLICAS, READY_LIMIT).await.map(drop)
 }
 
-/// Producers, workers and the killer, until every task is settled or nothing moves any more.
+/// Runs producers, workers and kills, until every task is settled or the work stands still.
 async fn run(store: &Store, stanzas: Vec<String>) -> Result<(Arc<Ledger>, Kills)> {
     let all = stanzas.len();
     let mut queues = Vec::new();
@@ -188,7 +188,7 @@ async fn run(store: &Store, stanzas: Vec<String>) -> Result<(Arc<Ledger>, Kills)
     }
 }
 
-/// The leader's pod at a third of the work, the acting operator's at two thirds.
+/// Kills the leader's pod after a third of the work, and the acting operator's pod after two thirds.
 async fn kill(store: Store, ledger: Arc<Ledger>, all: usize) -> Result<Kills> {
     let mut progress = ledger.progress.subscribe();
     progress.wait_for(|now| now.completed >= all / 3).await?;

@@ -19,7 +19,7 @@ pub const PACE: Pace = Pace {
     claim_tasks: BATCH as u32,
     backlog: 4_000,
 };
-/// Longer than any failure that the demo causes, so that every call succeeds in the end.
+/// The deadline outlasts any failure that the demo causes, so that every call succeeds in the end.
 const CALL_DEADLINE: Duration = Duration::from_secs(120);
 
 /// Returns the demo's queue within the store.
@@ -76,7 +76,7 @@ impl Job for Packages {
     }
 }
 
-/// What the store itself holds in the end.
+/// The tasks and results that the store itself holds in the end.
 #[derive(Debug, Default)]
 pub struct Held {
     /// Tasks with a result.

@@ -1,6 +1,6 @@
-//! A real Kubernetes on this machine: upstream's components, containerd, four workers, three of them in
-//! zones, and an S3 server beside it. Every machine of the cluster is a set of namespaces, so each can be
-//! killed or cut off, and nothing outlives `down` but buckets, when it is told to keep them.
+//! A real Kubernetes on this machine: upstream's components, containerd, four workers, three of them in zones, and an
+//! S3 server beside it. Every machine of the cluster is a set of namespaces, so each can be killed or cut off, and
+//! `down` leaves nothing behind, except buckets that it is told to keep.
 
 mod certs;
 mod cgroups;
@@ -35,7 +35,7 @@ pub use s3::serve as serve_buckets;
 pub use teardown::{Buckets, leftovers};
 pub use token_keys::{add_token_key, drop_earlier_token_keys};
 
-/// Does nothing until it is killed, which is all that a sandbox must do.
+/// The program of every pod's sandbox. It does nothing until it is killed.
 const PAUSE: &str = "catatonit";
 const API_LIMIT: Duration = Duration::from_secs(90);
 const READY_LIMIT: &str = "--timeout=120s";
@@ -83,7 +83,7 @@ pub async fn down(buckets: Buckets) -> Result<()> {
     teardown::down(buckets).await
 }
 
-/// One line per machine; an error when the cluster is not whole.
+/// Returns one line per machine, or an error if the cluster is not whole.
 pub async fn status() -> Result<String> {
     if !layout::ready_mark().exists() {
         let left = teardown::leftovers_beside_buckets()?;
@@ -145,12 +145,12 @@ pub fn node(name: &str) -> Result<&'static Worker> {
         .with_context(|| format!("the local cluster has no node {name}"))
 }
 
-/// A power cut: all processes, mounts and connections of the node are gone at once, its disk stays.
+/// Cuts a node's power: all its processes, mounts and connections are gone at once, and its disk stays.
 pub async fn kill(node: &Worker) -> Result<()> {
     machines::kill(node.name).await
 }
 
-/// SIGKILL to every process of a pod: nothing of it hears that it ends.
+/// Sends SIGKILL to every process of a pod, so that none can end in order.
 pub async fn kill_pod(uid: &str) -> Result<()> {
     cgroups::kill_pod(uid).await
 }
@@ -160,13 +160,13 @@ pub async fn kill_container(uid: &str, id: &str) -> Result<()> {
     cgroups::kill_container(uid, id).await
 }
 
-/// Switches a killed node on again. Its kubelet finds the disk as it was; nothing is waited for.
+/// Switches a killed node on again, without waiting for it. Its kubelet finds the disk as it was.
 pub async fn start(node: &Worker) -> Result<()> {
     network::create_worker(node).await?;
     machines::start_worker(node).await
 }
 
-/// Whether the kernel lets us resize a mounted file system: in many containers it does not, root or not.
+/// Whether the kernel lets us resize a mounted file system. In many containers even root may not.
 pub fn may_grow_volumes() -> Result<bool> {
     const CAP_SYS_RESOURCE: u64 = 1 << 24;
     let status = fs::read_to_string("/proc/self/status")?;
@@ -196,8 +196,8 @@ pub fn fill(volume: &Path) -> Result<PathBuf> {
     }
 }
 
-/// Drops every packet between these nodes, or pods on them, and all others, DNS and API server included. Among
-/// each other they go on.
+/// Drops every packet between these nodes, or pods on them, and all others, DNS and API server included. These nodes
+/// still reach each other.
 pub async fn cut(island: &[&Worker]) -> Result<()> {
     network::cut(island).await
 }
@@ -207,7 +207,7 @@ pub async fn mend(node: &Worker) -> Result<()> {
     network::mend(node).await
 }
 
-/// Does something in a node's network, as a program there would: what it dials, it dials from there.
+/// Runs work in a node's network, so that its connections come from that node.
 pub async fn on_node<T, F>(node: &Worker, work: impl FnOnce() -> F + Send + 'static) -> Result<T>
 where
     T: Send + 'static,
@@ -216,7 +216,7 @@ where
     use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
     let network = fs::File::open(layout::namespace_file(node.name))?;
     let (tell, told) = tokio::sync::oneshot::channel();
-    // A thread of its own: it never comes back from there.
+    // The work needs a thread of its own, because the thread stays in the node's network.
     std::thread::spawn(move || {
         let done = move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network))
             .context("enter the node's network")
@@ -226,7 +226,7 @@ where
                     .build()?)
             })
             .and_then(|runtime| runtime.block_on(work()));
-        // Whoever asked may have given up.
+        // The caller may have given up.
         let _ = tell.send(done);
     });
     told.await.context("the thread on the node has panicked")?
@@ -276,7 +276,7 @@ async fn create(binaries: &Kubernetes, pause: &Path) -> Result<()> {
     s3::revive().await
 }
 
-/// Switches on what was killed: machines as a whole, the control plane's daemons by their own supervisor.
+/// Starts killed machines again. The control plane's daemons are restarted by their own supervisor.
 async fn revive(pause: &Path) -> Result<()> {
     s3::revive().await?;
     for worker in &WORKERS {
@@ -290,7 +290,7 @@ async fn revive(pause: &Path) -> Result<()> {
     }
     api_server().await?;
     nodes(pause).await?;
-    // A drain that was killed half-way leaves its node closed to all that comes later.
+    // A drain that was killed half-way leaves its node cordoned for all later stories.
     let all: Vec<&str> = std::iter::once("uncordon")
         .chain(WORKERS.iter().map(|worker| worker.name))
         .collect();
@@ -328,7 +328,7 @@ async fn api_server() -> Result<()> {
     Ok(())
 }
 
-/// Tries until it works; the last error is told when it never does.
+/// Repeats the attempt until it succeeds. After the time limit, returns the last error.
 async fn wait_for<T, F: Future<Output = Result<T>>>(
     what: &str,
     attempt: impl Fn() -> F,
@@ -351,7 +351,7 @@ async fn wait_for<T, F: Future<Output = Result<T>>>(
     }
 }
 
-/// A mount of a sized volume must show in every node's own view of the machine.
+/// Shares the folder of volumes, so that the mount of a sized volume shows in every node's own view of the machine.
 async fn share_volumes() -> Result<()> {
     fs::create_dir_all(layout::volumes())?;
     let folder = layout::volumes();
@@ -370,7 +370,7 @@ fn usable(binaries: &Kubernetes) -> Result<bool> {
     Ok(same && machines::missing(CONTROL_NAME, &["init"])?.is_empty())
 }
 
-/// Names what the cluster was made from.
+/// Returns a text that identifies what the cluster was made from.
 fn mark(binaries: &Kubernetes) -> Result<String> {
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id")?;
     let sources = blake3::hash(
@@ -387,7 +387,7 @@ fn mark(binaries: &Kubernetes) -> Result<String> {
             include_str!("config/cni.conflist"),
             include_str!("config/Corefile"),
             include_str!("config/cluster.yaml"),
-            // What shapes the rest: addresses, certificates, limits and how a machine is started.
+            // These sources decide addresses, certificates, limits and how a machine is started.
             include_str!("layout.rs"),
             include_str!("certs.rs"),
             include_str!("config.rs"),

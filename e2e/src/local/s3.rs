@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 
 const PROGRAM: &str = "bin/versitygw";
 
-/// Serves the buckets. Without effect while the server runs.
+/// Starts the server for the buckets, unless it runs already.
 pub async fn serve() -> Result<()> {
     let program = binaries::versitygw().await?;
     let _lock = super::lock().await?;

@@ -80,7 +80,7 @@ pub fn leftovers() -> Result<Vec<String>> {
     Ok(left)
 }
 
-/// Describes the same without the buckets, which may be there on purpose while there is no cluster.
+/// Like `leftovers`, but without the buckets, which may be kept on purpose while there is no cluster.
 pub fn leftovers_beside_buckets() -> Result<Vec<String>> {
     let mut left: Vec<String> = cgroups::processes(None)?
         .iter()

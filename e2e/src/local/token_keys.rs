@@ -29,7 +29,7 @@ pub async fn drop_earlier_token_keys() -> Result<()> {
     restart().await
 }
 
-/// Restarts all that has read the keys. The machine's own supervisor starts them again.
+/// Kills the daemons that have read the keys. The machine's own supervisor starts them again.
 async fn restart() -> Result<()> {
     for daemon in ["kube-controller-manager", "kube-apiserver"] {
         cgroups::kill(Some(&format!("{CONTROL_NAME}/{daemon}"))).await?;

@@ -43,7 +43,7 @@ pub struct Settings {
     pub with: Vec<String>,
 }
 
-/// What a turn of either store has shown.
+/// The figures of one turn, of the store or of Redis.
 #[derive(Clone, Copy, Debug, Deserialize)]
 pub struct Turn {
     pub cycles_per_second: f64,

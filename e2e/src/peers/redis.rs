@@ -13,7 +13,7 @@ use tokio::process::Child;
 
 const WAITING: &[u8] = b"waiting";
 const RUNNING: &[u8] = b"running";
-/// Waits for a replica, which makes a majority of three with the primary. 0 milliseconds: for ever.
+/// Waits for a replica, which makes a majority of three with the primary. The time limit 0 means none.
 const WAIT: &[&[u8]] = &[b"WAIT", b"1", b"0"];
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 

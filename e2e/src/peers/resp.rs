@@ -1,4 +1,4 @@
-//! As much of Redis' protocol as its clients need here: commands go out in one piece, answers are read one by one.
+//! The part of Redis' protocol that the benchmark needs: commands go out in one piece, answers are read one by one.
 
 use anyhow::{Context, Result, bail};
 use std::net::SocketAddr;

@@ -4,7 +4,7 @@ use super::{Settings, Turn, taskstore};
 use anyhow::Result;
 use std::path::Path;
 
-/// Turns of both stores together.
+/// The number of turns of both stores together.
 const TURNS: usize = 10;
 
 pub async fn compare(program: &Path, settings: &Settings) -> Result<()> {
@@ -41,7 +41,7 @@ pub async fn compare(program: &Path, settings: &Settings) -> Result<()> {
     Ok(())
 }
 
-/// What equal turns have shown.
+/// One figure over the turns with the same settings.
 struct Figure {
     median: f64,
     /// The mean distance of the turns from their median.

@@ -56,7 +56,7 @@ pub async fn do_what_the_rules_say(story: Story) -> Result<()> {
     refused(&client("web", "https://other").await?, "TOKEN_INVALID").await?;
     refused(&client("web", &own).await?, "NOT_ALLOWED").await?;
     refused(&store.client().await?, "TOKEN_MISSING").await?;
-    // The claims of an account that may work, under the signature of another one.
+    // This token has the claims of an account that may work, and the signature of another account's token.
     let read = async |account| {
         let file = token_file(&story, folder.path(), account, &own).await?;
         let token = std::fs::read_to_string(file)?;

@@ -5,8 +5,8 @@ use anyhow::{Context, Result};
 use std::fs;
 use std::path::PathBuf;
 
-/// Create, scale out and in, leader killed, node lost, rolling change, backup and restore, majority lost, certificates,
-/// sidecar, delete and apply again.
+/// The stories that show the product's promises: create, scale out and in, leader killed, node lost, rolling change,
+/// backup and restore, majority lost, certificates, sidecar, delete and apply again.
 const PROMISES: [&str; 10] = [
     "create",
     "all-sizes",
@@ -19,7 +19,7 @@ const PROMISES: [&str; 10] = [
     "sidecar-app-crashes-and-changes",
     "delete-and-create",
 ];
-/// How many others are played of those that share the cluster, and of those that need it for themselves.
+/// How many further stories are played that share the cluster (`SHARED`), and that need it for themselves (`ALONE`).
 const SHARED: usize = 5;
 const ALONE: usize = 3;
 
@@ -30,8 +30,8 @@ pub struct Candidate {
     pub is_alone: bool,
 }
 
-/// Returns the names of the stories to play. Of the others those come first that were never played on this machine, in
-/// an order that the seed decides, then those that were played longest ago.
+/// Returns the names of the stories to play: the promises, and some others. Stories that were never played on this
+/// machine are chosen first, in an order that the seed decides, then those that were played longest ago.
 pub fn choose(candidates: &[Candidate], played: &[String], seed: &str) -> Vec<&'static str> {
     let turn = |name: &str| {
         let last = played.iter().position(|one| one == name);

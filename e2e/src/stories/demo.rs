@@ -4,7 +4,7 @@ use super::Story;
 use crate::demo;
 use anyhow::{Result, ensure};
 
-/// Enough for some seconds of work before and after each kill.
+/// This many tasks give some seconds of work before and after each kill.
 const TASKS: usize = 6_000;
 
 pub async fn short(story: Story) -> Result<()> {

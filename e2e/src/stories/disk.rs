@@ -18,7 +18,7 @@ use taskstore_api::{CallError, TaskStoreClient, v1};
 const NAMESPACE: &str = "disk";
 const QUEUE: &str = "tasks";
 const TASKS: u32 = 20;
-/// Longer than this story takes, so that no lease expires.
+/// A lease outlasts the story, so that none expires.
 const LEASE_MS: u64 = 600_000;
 const REASON: &str = "DISK_HIGH_WATER";
 const ASK_AGAIN: Duration = Duration::from_millis(200);

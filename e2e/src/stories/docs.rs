@@ -15,7 +15,8 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
 const STORE: &str = "demo";
-/// Ends a page together with its background jobs. The limit of the story comes later and would end bash alone.
+/// The time limit of a page, which also ends its background jobs. The story's own limit comes later and would end only
+/// bash.
 const SECONDS_MAX: &str = "480";
 const PROGRAMS: &[(&str, &str)] = &[("curl", "curl"), ("jq", "jq"), ("openssl", "openssl")];
 /// The bucket that the page about backups names.

@@ -17,8 +17,8 @@ use crate::store::Store;
 
 const PRODUCERS: usize = 3;
 const WORKERS: usize = 2;
-/// Gentle, because the stories share a small machine: the producers create one task every 10 ms. Without its pause a worker
-/// would get one task at a time, which costs three writes for each task.
+/// The load is gentle, because the stories share a small machine: the producers create one task every 10 ms. Without
+/// its pause a worker would get one task at a time, which costs three writes for each task.
 const PACE: Pace = Pace {
     producer_rest: Duration::from_millis(25),
     worker_rest: Duration::from_millis(100),
@@ -26,12 +26,12 @@ const PACE: Pace = Pace {
     backlog: usize::MAX,
 };
 const QUEUE: &str = "load";
-/// Short, so that the tasks of a claim whose answer was lost come back within the story.
+/// Leases are short, so that the tasks of a claim whose answer was lost come back within the story.
 const LEASE_MS: u64 = 10_000;
-/// Longer than any failure that a story causes. A call that gives up fails the story.
+/// The deadline outlasts any failure that a story causes. A call that gives up fails the story.
 const CALL_DEADLINE: Duration = Duration::from_secs(90);
 const GO_ON_LIMIT: Duration = Duration::from_secs(90);
-/// A call that was sent just before the end, and what the workers have left then.
+/// The time to finish a call that was sent just before the end, and the tasks that the workers then have left.
 const FINISH_LIMIT: Duration = Duration::from_secs(180);
 
 /// Producers and workers that run on a store.
@@ -40,7 +40,7 @@ pub struct Load {
     queue: Queue,
 }
 
-/// What a load has left behind, which can be checked again, for example after a deletion.
+/// The record of a finished load, which can be checked again, for example after a deletion.
 pub struct Ledger {
     ledger: Arc<load::ledger::Ledger>,
     namespace: String,

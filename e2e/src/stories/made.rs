@@ -1,4 +1,4 @@
-//! What most product stories start with: a small cluster, and load on it.
+//! The start of most product stories: a small cluster, and load on it.
 
 use super::Story;
 use super::load::Load;
@@ -10,7 +10,7 @@ pub fn small(name: &str, replicas: u32) -> String {
     on_class(name, replicas, "")
 }
 
-/// Returns the same with volumes of this storage class. An empty name means the default class.
+/// Like `small`, with volumes of this storage class. An empty name means the default class.
 pub fn on_class(name: &str, replicas: u32, class: &str) -> String {
     let class = match class {
         "" => String::new(),

@@ -67,21 +67,22 @@ pub use figures::Figures;
 pub use runner::{Report, Selection, main, run};
 pub use table::all;
 
-/// What a story needs from the machine. The order is that of a run.
+/// What a story needs from the machine. A run plays the stories in the order of these variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Needs {
     /// Any Kubernetes will do, and others may use it meanwhile.
     AnyCluster,
     /// The local cluster: its images, the processes and disks of its pods, its S3 server. Others may use it meanwhile.
     LocalCluster,
-    /// Any Kubernetes will do, but whole nodes are closed and drained, or all of it is at work: alone.
+    /// Any Kubernetes will do, but the story runs alone: it cordons and drains whole nodes, or keeps all of the cluster
+    /// busy.
     AnyNodes,
-    /// The local cluster, whose nodes fail or whose operator is taken away. Alone.
+    /// The story runs alone on the local cluster, whose nodes fail or whose operator is taken away.
     LocalNodes,
-    /// The local cluster, all of which is looked at: alone, and nothing of earlier stories is left.
+    /// The story looks at the whole local cluster, so it runs alone and after everything of earlier stories is gone.
     QuietCluster,
-    /// The local cluster may be taken down: runs last and alone, and only when this run made the
-    /// cluster or the story was asked for by its name.
+    /// The story may take the local cluster down. It runs last and alone, and only if this run made the cluster or the
+    /// story was asked for by its name.
     WholeMachine,
 }
 
@@ -116,7 +117,7 @@ impl Entry {
 #[derive(Clone)]
 pub struct Story {
     pub cluster: Cluster,
-    /// Made for this run, removed after it.
+    /// The namespace that is created for this story and removed after it.
     pub namespace: String,
     pub figures: Arc<Figures>,
     /// How long a store at rest is looked at.

@@ -1,5 +1,5 @@
-//! What an operator must cope with: the status is lost, or another operator acts at the same time. And what
-//! stores must cope with: a new version of the operator, or no operator at all.
+//! An operator must cope with a lost status, and with another operator that acts at the same time. Stores must cope
+//! with a new version of the operator, and with no operator at all.
 
 use super::Story;
 use super::history::History;

@@ -43,7 +43,7 @@ pub async fn installed(story: Story) -> Result<()> {
         docs::readme(story).await
     };
     let told = told.await;
-    // Later stories know the images of this checkout.
+    // Later stories expect the images of this checkout.
     install::with_helm(&cluster).await?;
     told
 }

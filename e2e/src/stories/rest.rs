@@ -18,7 +18,8 @@ use std::time::{Duration, Instant};
 
 const CLUSTERS: [&str; 3] = ["one", "two", "three"];
 const MINUTES_BETWEEN_LOOKS: f64 = 10.0;
-/// The Secrets and the ConfigMap of three members, the kept spec, and the cluster before each kind of action.
+/// Requests of one look at a store's Secrets: the Secrets and the ConfigMap of three members, the kept spec, and the
+/// cluster before each kind of action.
 const REQUESTS_A_LOOK_MAX: usize = 12;
 /// The next operator looks at everything at once, and would write at once about anything that it took for news.
 const TAKEN_OVER_FOR: Duration = Duration::from_secs(10);
@@ -96,7 +97,8 @@ async fn back_up(story: &Story, store: &Store) -> Result<()> {
     store.patch(&policy).await?;
     drilled(store).await?;
     store.healed(3, READY_LIMIT).await?;
-    // The destination has replaced the pods. The budget opens again only after status has told of the end.
+    // Setting the destination has replaced the pods. The budget opens again only after the status reports the end of
+    // that rollout.
     let budgets = Api::namespaced(store.kube.clone(), &store.namespace);
     let name = crds::names::disruption_budget(&store.name);
     let is_open = |budget: Option<&PodDisruptionBudget>| {

@@ -26,7 +26,7 @@ use std::time::{Duration, Instant};
 use taskstore_api::{TaskStoreClient, v1};
 use tokio::time::timeout;
 
-/// Long enough that two moments fall into different seconds, also by the store's clock.
+/// Two moments this far apart fall into different seconds, also by the store's clock.
 pub const APART: Duration = Duration::from_millis(1_500);
 pub const EARLY: &str = "early";
 pub const LATE: &str = "late";
@@ -241,8 +241,8 @@ pub async fn drilled(store: &Store) -> Result<()> {
     Ok(())
 }
 
-/// Waits until a restore could go beyond the second of this moment. To that second itself a backup from the
-/// middle of it might already suffice. Returns the store's identity.
+/// Waits until a restore could go beyond the second of this moment. Reaching that second is not enough, because a
+/// backup from the middle of it may do that. Returns the store's identity.
 pub async fn shipped_past(store: &Store, moment: Timestamp) -> Result<Identity> {
     let is_past = |cluster: &TaskStoreCluster| {
         let backup = cluster
@@ -261,8 +261,8 @@ pub async fn shipped_past(store: &Store, moment: Timestamp) -> Result<Identity> 
         .context("no identity")
 }
 
-/// What to read from a bucket. Without a name that is the newest backup that leads there, without an index the
-/// whole log.
+/// What a restore reads from a bucket. Without `backup` it begins with the newest one that leads to its target, and
+/// without `index` it reads the whole log.
 struct Source<'a> {
     store: &'a Identity,
     backup: Option<&'a str>,

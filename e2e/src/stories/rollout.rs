@@ -21,7 +21,7 @@ pub async fn image_of_three(story: Story) -> Result<()> {
     roll_image(&story, 3).await
 }
 
-/// Does the same with five members.
+/// Like `image_of_three`, with five members.
 pub async fn image_of_five(story: Story) -> Result<()> {
     roll_image(&story, 5).await
 }

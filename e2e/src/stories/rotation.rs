@@ -27,9 +27,9 @@ const SHORT: &str =
 const RENEWED_EVERY: Duration = Duration::from_secs(60);
 /// The longest time that a kubelet with default settings takes to update a mounted ConfigMap.
 const MOUNT_RENEWED_EVERY: Duration = Duration::from_secs(90);
-/// Two steps of two minutes each, and some time for a busy machine.
+/// A rotation has two steps of two minutes each. The rest is for a busy machine.
 const ROTATION_LIMIT: Duration = Duration::from_secs(330);
-/// A client tries a member whose certificate it does not trust again until this deadline.
+/// Until this deadline, a client retries a member whose certificate it does not trust.
 const NEW_CONNECTION_DEADLINE: Duration = Duration::from_secs(10);
 const NEW_CONNECTION_EVERY: Duration = Duration::from_secs(1);
 

@@ -17,9 +17,9 @@ use std::time::{Duration, Instant};
 
 /// A story that hangs is a failed one.
 const STORY_LIMIT: Duration = Duration::from_secs(600);
-/// Failed stories after which a run of all ends early, because the rest would fail too.
+/// A run of all stories ends after this many failures, because the rest would fail too.
 const FAILED_MAX: usize = 3;
-/// A run of all stories starts no further one after this.
+/// After this time, a run of all stories starts no further one.
 const RUN_LIMIT: Duration = Duration::from_mins(65);
 
 /// Which stories to run, and where.
@@ -58,7 +58,7 @@ pub struct Selection {
 #[derive(Default, Debug)]
 pub struct Report {
     pub passed: usize,
-    /// Each with its reason.
+    /// The failed stories, each with its reason.
     pub failed: Vec<String>,
     pub figures: Arc<Figures>,
 }
@@ -79,11 +79,11 @@ pub async fn main(selection: &Selection) -> Result<ExitCode> {
     })
 }
 
-/// Runs what was selected; a failed story is in the report, an error is the runner's own.
+/// Runs the selected stories. A failed story is in the report; an error means that the runner itself failed.
 pub async fn run(cluster: &Cluster, selection: &Selection) -> Result<Report> {
     let chosen = chosen(cluster, selection)?;
     if chosen.iter().any(|entry| entry.about == About::Product) {
-        // No story's own time is spent on compiling.
+        // The programs are compiled first, so that no story spends its own time on that.
         programs::compile(&[NODE, NEXT_NODE, OPERATOR, PLUGIN]).await?;
         if !selection.installed {
             install::with_helm(cluster).await?;
@@ -185,9 +185,9 @@ struct Run<'a> {
     cluster: &'a Cluster,
     selection: &'a Selection,
     figures: Arc<Figures>,
-    /// Namespaces of earlier stories: they go while the next one begins.
+    /// Namespaces of earlier stories, which are deleted while the next story begins.
     leaving: Mutex<Vec<String>>,
-    /// An earlier story may have left a node off, or the whole cluster down.
+    /// Whether an earlier story may have left a node off, or the whole cluster down.
     is_in_doubt: AtomicBool,
 }
 
@@ -245,7 +245,8 @@ impl Run<'_> {
         outcome
     }
 
-    /// Some stories have done it themselves. Nobody is served any more: members need not take their time.
+    /// Deletes a story's namespace, unless the story has done so. Its pods get one second to end, because they serve
+    /// nobody any more.
     async fn remove(&self, namespace: String) -> Result<()> {
         let cluster = self.cluster;
         let there = ["--ignore-not-found", "--wait=false"];
@@ -273,7 +274,8 @@ impl Run<'_> {
     }
 }
 
-/// What a person would look at first; its own failures are not the story's.
+/// Prints what a person would look at first after a failed story. An error in doing so does not count against the
+/// story.
 async fn show(cluster: &Cluster, namespace: &str) {
     for what in [
         &[

@@ -17,7 +17,7 @@ macro_rules! stories {
 /// Returns all stories in the order of a run: by what they need from the machine.
 pub fn all() -> Vec<Entry> {
     stories! {
-        // The longest one mostly waits, so it begins first and the others run beside it.
+        // The longest story mostly waits, so it begins first and the others run beside it.
         Product AnyCluster "certificates-and-ca-replaced" => rotation::certificates_and_ca;
         Product AnyCluster "rules" => create::rules;
         Product AnyCluster "create" => create::create;
@@ -97,7 +97,7 @@ pub fn all() -> Vec<Entry> {
         Product QuietCluster "operator-frozen-and-back" => frozen::operator;
 
         Product WholeMachine "kubernetes-lost-and-restored" => restore::kubernetes_lost;
-        // The cluster that this one leaves behind has no product on it, so it runs last.
+        // This story leaves a cluster without the product behind, so it runs last.
         Harness WholeMachine "cluster-killed-up-leaves-nothing" => harness::killed_up_leaves_nothing;
     }
 }

@@ -1,5 +1,5 @@
-//! Callers of a store with rules of access, while what proves who they are goes away: the Secret with their tokens, the
-//! API server's key, and the right to read it.
+//! A store with rules of access loses what it knows its callers by: the Secret with their tokens, the API server's key,
+//! and the right to read that key.
 
 use super::Story;
 use super::accounts::{audience, claim, refused, rule, token_file};
@@ -50,7 +50,7 @@ pub async fn replaced(story: Story) -> Result<()> {
     store.token_file = Some(web);
     let load = Load::start(&store, "load").await?;
 
-    // A member starts without the Secret, and its tokens end at all others.
+    // One member starts without the Secret, and all others stop accepting its tokens.
     story.kubectl(&["delete", "secret", SECRET]).await?;
     let leader = store.leader().await?;
     store.delete_pod(&follower(&store, &leader).await?).await?;

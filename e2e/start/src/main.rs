@@ -1,6 +1,6 @@
-//! Starts the harness for a command that also needs the product's programs. Cargo compiles only the program that it runs,
-//! and two builds after each other leave a core idle. So this one, which is compiled in a second, has all compiled at once,
-//! and starts the harness as soon as that is ready.
+//! Starts the harness for a command that also needs the product's programs. Cargo compiles only the program that it
+//! runs, and two builds after each other leave a core idle. So this program, which compiles in a second, starts one
+//! build of them all, and runs the harness as soon as that is ready.
 
 use std::env;
 use std::io::{BufRead, BufReader, Result};
@@ -37,7 +37,7 @@ fn main() -> Result<ExitCode> {
 
 fn harness() -> Result<ExitCode> {
     let mut harness = Command::new(env::current_exe()?.with_file_name(HARNESS));
-    // Cargo sets it for the crate of the program that it runs.
+    // Cargo has set this variable to the folder of this crate, but the harness expects its own.
     if let Some(own) = env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from) {
         harness.env("CARGO_MANIFEST_DIR", own.parent().unwrap_or(&own));
     }

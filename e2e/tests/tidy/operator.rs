@@ -98,7 +98,7 @@ fn imports(from: &Module, code: &str, modules: &BTreeMap<Module, String>) -> BTr
     found
 }
 
-/// Reads the rest of a path, like `a::{b, c::D}`, and adds what it names to `paths`. Returns how long it was.
+/// Reads the rest of a path, like `a::{b, c::D}`, and adds what it names to `paths`. Returns the number of bytes read.
 fn expand(base: &Module, text: &str, paths: &mut Vec<Module>) -> usize {
     let rest = text.trim_start();
     let skipped = text.len() - rest.len();
@@ -127,7 +127,8 @@ fn expand(base: &Module, text: &str, paths: &mut Vec<Module>) -> usize {
     }
 }
 
-/// Returns a way from a part back to itself, if there is one and no other part of it comes first by name.
+/// Returns a circle of imports from `first` back to itself. Only circles in which `first` has the lowest name count, so
+/// that each is reported once.
 fn circle(parts: &Parts, first: &String) -> Option<Vec<String>> {
     let mut ways = vec![vec![first.clone()]];
     let mut seen = BTreeSet::new();

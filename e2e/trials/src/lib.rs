@@ -44,7 +44,7 @@ pub fn is_all() -> bool {
     std::env::var(TRIALS).is_ok_and(|trials| trials == "all")
 }
 
-/// FNV-1a for texts: the same in every version of the compiler.
+/// Reads a number, or hashes any other text with FNV-1a, which is the same in every version of the compiler.
 fn from_text(text: &str) -> u64 {
     text.parse().unwrap_or_else(|_| {
         text.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {

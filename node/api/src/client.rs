@@ -48,7 +48,7 @@ struct Members {
     lines: Vec<Line>,
     current: AtomicUsize,
     direct: Direct,
-    /// What any member has told.
+    /// The latest incarnation and leader that any member has named.
     latest: Latest,
 }
 
@@ -68,7 +68,7 @@ impl TaskStoreClient {
         })
     }
 
-    /// Shows a store with rules the token in this file, which is read again when it changes. Without this call it is the
+    /// Sets the file with the token for a store with rules. The file is read again when it changes. The default is the
     /// file that `TASKSTORE_TOKEN_FILE` names, or `/var/run/secrets/taskstore/token` if that is there. A token travels
     /// only with TLS, or to this machine itself.
     pub fn with_token_file(self, path: impl Into<PathBuf>) -> TaskStoreClient {
@@ -212,7 +212,7 @@ impl TaskStoreClient {
 
 /// Computes how long one call waits before each retry.
 struct Pauses {
-    /// Number of retries without a pause between two pauses.
+    /// How many retries follow each other at once before the next pause.
     others: usize,
     left: usize,
     back_off: Duration,

@@ -44,7 +44,7 @@ pub(crate) struct Direct(Mutex<Option<Tried>>);
 struct Tried {
     leader: String,
     at: Instant,
-    /// `None` once a call had to leave it.
+    /// The connection to the leader; `None` once the leader has refused a call or was lost.
     line: Option<Arc<Line>>,
 }
 

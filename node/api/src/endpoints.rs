@@ -10,7 +10,7 @@ use crate::tls::{ConnectError, client_config};
 /// The client port of one store.
 #[derive(Debug, Clone)]
 pub struct Endpoints {
-    /// Each is `host:port`. The first is used while it answers; all members serve alike.
+    /// Addresses as `host:port`. The first is used while it answers; all members serve alike.
     pub addresses: Vec<String>,
     pub trust: Trust,
 }
@@ -40,7 +40,7 @@ pub struct Identity {
 #[derive(Clone)]
 pub enum Pem {
     Text(String),
-    /// Read again for every connection, because a mounted file may be replaced at any time.
+    /// A file that is read again for every connection, because a mounted file may be replaced at any time.
     File(PathBuf),
 }
 

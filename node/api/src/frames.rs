@@ -10,7 +10,7 @@ use crate::codec::{FIELDS_MAX, has_too_many_fields};
 pub const PATH: &str = "/taskstore.v1.Calls/Make";
 /// Largest request that may travel on a stream of calls, in bytes. Other calls would wait too long behind a larger one.
 pub const REQUEST_BYTES_MAX: usize = 256 << 10;
-/// Calls of one stream that may be without an answer.
+/// How many calls of one stream may wait for their answers at a time.
 pub const CALLS_MAX: usize = 1_024;
 
 pub const HEAD_BYTES: usize = 5;
@@ -135,7 +135,7 @@ impl Frames {
         Ok(Some(message))
     }
 
-    /// Keeps the rest of the piece as the beginning of a message of so many bytes.
+    /// Keeps the rest of the piece as the beginning of a message of `whole` bytes.
     fn keep(&mut self, whole: usize) -> Option<Bytes> {
         if !self.piece.is_empty() {
             self.go_on(whole);

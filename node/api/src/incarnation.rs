@@ -1,4 +1,4 @@
-//! What the members of a store have told a client about it: the latest incarnation, and who leads.
+//! The facts that members have told a client about their store: the latest incarnation, and who leads.
 
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -7,13 +7,13 @@ use http::{HeaderMap, HeaderValue};
 
 use crate::{INCARNATION_HEADER, STORE_HEADER};
 
-/// Clones share what they have heard.
+/// The latest facts about a store. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Latest(Arc<Heard>);
 
 #[derive(Debug, Default)]
 struct Heard {
-    /// 0 before the first answer.
+    /// The latest incarnation; 0 before the first answer.
     incarnation: AtomicU16,
     leader: Mutex<Option<String>>,
     /// The id of the store at the address that the client was given.
@@ -34,7 +34,7 @@ impl Latest {
         *lock(&self.0.leader) = Some(name);
     }
 
-    /// Returns what was last heard of the leader since the last call.
+    /// Returns the leader's name, if one was heard since the last call.
     pub fn take_leader(&self) -> Option<String> {
         lock(&self.0.leader).take()
     }
@@ -44,14 +44,14 @@ impl Latest {
         *lock(&self.0.store) = store_in(headers);
     }
 
-    /// Whether the same store answers here as at the address.
+    /// Whether these headers come from the store that answers at the client's address.
     pub fn is_same_store(&self, headers: &HeaderMap) -> bool {
         let here = store_in(headers);
         here.is_some() && here == *lock(&self.0.store)
     }
 
-    /// Adds the number to a request. A member of an earlier incarnation, which may not know that it was replaced,
-    /// then refuses the call.
+    /// Adds the latest incarnation to a request. A member of an earlier incarnation, which may not know that it was
+    /// replaced, then refuses the call.
     pub fn tell(&self, headers: &mut HeaderMap) {
         let known = self.get();
         if known > 0 {

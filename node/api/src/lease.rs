@@ -16,11 +16,11 @@ pub(crate) struct Given {
     /// The length that each extend asks for; 0 means the length that the lease was given for.
     pub lease_ms: u64,
     pub length: Duration,
-    /// When the request was sent that began the lease.
+    /// When the request that began the lease was sent.
     pub since: Instant,
     /// When the holder gives the lease up if no extend succeeds.
     pub limit: Instant,
-    /// After how many thirds of its length the holder gives up a lease that was extended before.
+    /// Once the lease was extended, the holder gives it up after this many thirds of its length without another extend.
     pub thirds: u32,
 }
 

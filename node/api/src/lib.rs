@@ -62,7 +62,7 @@ pub const DESCRIPTORS: &[u8] = include_bytes!("v1.descriptors");
 #[rustfmt::skip]
 pub mod v1;
 
-/// The programs that the pages about tasks and records show: they are compiled with these.
+/// Compiles the programs on the pages about tasks and records as doctests.
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/tasks.md")]
 #[doc = include_str!("../../../docs/records.md")]

@@ -42,7 +42,8 @@ const LINES_OF_ONE: usize = 3;
 /// Shortest time between two replacements of a connection. A member that does not serve keeps its connections
 /// open, so the client has to replace them.
 const RENEWED_EVERY: Duration = Duration::from_secs(3);
-/// How long a member that serves no streams is not asked for one again. An update of the member can bring them.
+/// How long calls go singly to a member that serves no streams. Then the client asks again, because the member may have
+/// been updated.
 const SINGLY_FOR: Duration = Duration::from_secs(60);
 
 /// A connection to one address, which can be replaced.
@@ -54,7 +55,7 @@ pub(crate) struct Line {
     is_of_service: bool,
 }
 
-/// What a line has open. Each part is opened by the first call that needs it.
+/// The open connections of a line. Each is opened by the first call that needs it.
 struct Open {
     since: Instant,
     stream: Option<Arc<Stream>>,
@@ -129,8 +130,8 @@ impl Line {
             .is_some_and(|stream| stream.is_agreed())
     }
 
-    /// Sends a request, and returns its answer. The caller gives up after `patience`. The token stays here if others could
-    /// read it on its way.
+    /// Sends a request, and returns its answer. The caller gives up after `patience`. The token is not sent if others
+    /// could read it on its way.
     pub async fn ask<Q: Method>(
         &self,
         request: &Q,
@@ -210,7 +211,7 @@ impl Line {
         Ok(answered?.into_inner())
     }
 
-    /// Returns the stream to the member, unless that is known to serve none.
+    /// Returns the stream to the member, unless the member is known to serve no streams.
     fn stream(&self, latest: &Latest) -> Option<Arc<Stream>> {
         let mut open = self.open();
         if open
@@ -320,7 +321,7 @@ impl Way {
             false => format!("{host}:{port}"),
         };
         let origin = Uri::builder().scheme(scheme).authority(authority);
-        // An address that is none fails when it is dialled, with an error that shows it.
+        // A malformed address fails later, when it is dialled, with an error that shows it.
         let origin = origin.path_and_query("/").build();
         origin.unwrap_or_else(|_| Uri::from_static("http://taskstore"))
     }
@@ -331,7 +332,7 @@ impl Way {
             let dial = way.clone().dial();
             async move { dial.await.map(TokioIo::new) }
         });
-        // The connector has the address and the encryption. An endpoint with `https` would ask for its own.
+        // The connector dials the address and does the TLS. With `https`, tonic would ask for TLS settings of its own.
         Endpoint::from_static("http://taskstore")
             .origin(self.origin())
             .initial_stream_window_size(WINDOW_BYTES)

@@ -12,7 +12,7 @@ use crate::tls::{ConnectError, unreachable};
 
 /// Pause before the next try.
 const PAUSE: Duration = Duration::from_millis(100);
-/// What a client of HTTP/2 sends first: the preface and an empty SETTINGS frame. A frame is the answer.
+/// The first bytes of an HTTP/2 client: the preface and an empty SETTINGS frame. A server answers with a frame.
 const FIRST_WORDS: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 /// The first byte of a frame of HTTP/2, and that of a TLS alert.
 const FRAME: u8 = 0;

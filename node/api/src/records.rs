@@ -108,7 +108,7 @@ impl Records {
         Ok(records)
     }
 
-    /// Returns the revision of the first page, too, after which changes have to be asked for.
+    /// Returns all records and the revision of the first page. A watch asks for the changes after that revision.
     pub(crate) async fn list_all<T: DeserializeOwned>(
         &self,
         prefix: &str,
@@ -151,8 +151,8 @@ impl Records {
         Ok(added.first().copied().unwrap_or_default())
     }
 
-    /// Changes a value by a function of the current one, which is called again whenever another writer was
-    /// faster. The record still ends when it would have. Returns the record as it was written.
+    /// Changes a value by a function of the current one, which is called again whenever another writer was faster. The
+    /// record keeps its time of expiry. Returns the record as it was written.
     pub async fn update<T: Serialize + DeserializeOwned>(
         &self,
         key: &str,
@@ -244,7 +244,7 @@ fn acquire(key: &str, holder: &str, lease: Duration) -> v1::Acquire {
 }
 
 impl<T> Record<T> {
-    /// Returns how long the record still stays, by the clock of this machine. `None`: until it is deleted.
+    /// Returns the time until the record expires, by the clock of this machine; `None` if it never does.
     pub fn left(&self) -> Option<Duration> {
         let end = UNIX_EPOCH + Duration::from_millis(self.expires_ms);
         let left = end.duration_since(SystemTime::now()).unwrap_or_default();

@@ -36,13 +36,13 @@ use crate::tls::ConnectError;
 use crate::token::Token;
 use crate::v1::{CallAnswer, CallRequest};
 
-/// Bytes that wait for the member to take them, at which further calls wait.
+/// Further calls are held back while this many bytes wait for the member to take them.
 const WAITING_BYTES_MAX: usize = 1 << 20;
 const FRAME_BYTES_MAX: u32 = 128 << 10;
 /// Bytes of one message: an answer, with the number of its call.
 const MESSAGE_BYTES_MAX: usize = ANSWER_BYTES_MAX + (1 << 10);
-/// How long the member has to agree to the stream. What stands between client and member may hold a stream back until
-/// it ends, which this one never does.
+/// How long the member has to agree to the stream. A proxy may hold a stream back until its end, and this stream has
+/// none.
 const AGREED_WITHIN: Duration = Duration::from_secs(3);
 /// How long an unused connection may take to close.
 const CLOSED_WITHIN: Duration = Duration::from_secs(1);
@@ -174,16 +174,16 @@ fn unsent(reason: &str) -> Failed {
 
 /// How a stream has ended, for the calls that are without an answer.
 enum End {
-    /// The connection was lost, so they may have been done.
+    /// The connection was lost, so the calls may have been done.
     Lost(String),
-    /// The member has not begun them.
+    /// The member has not begun the calls.
     NotBegun(String),
-    /// The member serves no streams, and has not begun them.
+    /// The member serves no streams, and has not begun the calls.
     NoStreams,
-    /// The member has not agreed to the stream, but may have begun them.
+    /// The member has not agreed to the stream, but may have begun the calls.
     NotAgreed,
     Refused(Status),
-    /// There are none, and nobody will make another one.
+    /// No call waits, and nobody will make another one.
     Unused,
 }
 
@@ -238,7 +238,7 @@ async fn run<D>(
     for (_, answer) in calls.sent.drain() {
         let _ = answer.send(end.answer());
     }
-    // Nothing of these has left the client.
+    // The remaining calls have not left the client.
     let end = match end {
         End::Lost(reason) => End::NotBegun(reason),
         End::NotAgreed => End::NoStreams,
@@ -330,7 +330,7 @@ fn refusal(error: Bytes) -> Status {
     }
 }
 
-/// Carries calls until the connection ends or nobody needs it. Fails with the same kind of end.
+/// Carries calls until the connection ends or nobody needs it. Both `Ok` and `Err` say how the stream ended.
 async fn talk(
     socket: Box<dyn Duplex>,
     mut opening: Request<()>,
@@ -484,7 +484,7 @@ fn agreed(
     match (head.status, Status::from_header_map(&head.headers)) {
         (StatusCode::OK, None) => Ok(receive),
         (_, Some(status)) if status.code() != Code::Unimplemented => Err(End::Refused(status)),
-        // A proxy says this, which may have passed calls on before.
+        // This answer comes from a proxy, which may have passed calls on before.
         (status, None) if status.is_server_error() => Err(End::NotAgreed),
         _ => Err(End::NoStreams),
     }

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Names the file, in the environment.
+/// The environment variable that names the file with the token.
 const VARIABLE: &str = "TASKSTORE_TOKEN_FILE";
-/// Where the token is if nobody says so. The operator mounts it there beside a member.
+/// The default file. The operator mounts the token there for containers beside a member.
 const USUAL_FILE: &str = "/var/run/secrets/taskstore/token";
 /// How long a token is used before the file is read again.
 const READ_AGAIN_AFTER: Duration = Duration::from_secs(1);
@@ -18,7 +18,7 @@ const READ_AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// A token, as it is sent.
 pub(crate) type Token = Arc<str>;
 
-/// What the file had when it was last read.
+/// When the file was last read, and the token that it held.
 type Last = Option<(Instant, Option<Token>)>;
 
 #[derive(Clone)]

@@ -27,7 +27,7 @@ pub(crate) fn carry(task: &mut v1::NewTask) {
     });
 }
 
-/// Returns where the trace of a task has come to, if it names one.
+/// Returns the span that the task's `traceparent` names, if it has one.
 fn parent(task: &v1::Task) -> Option<SpanContext> {
     let mut parts = task.traceparent.split('-').skip(1);
     let trace = TraceId::from_hex(parts.next()?).ok()?;

@@ -16,8 +16,7 @@ const WAIT_MS: u64 = 30_000;
 pub struct Watch<T> {
     records: Records,
     prefix: String,
-    /// Where the next request continues: after this revision, and of it after this key. `None` before the first
-    /// list.
+    /// The revision, and the key within it, after which the next request continues. `None` before the first list.
     after: Option<(u64, String)>,
     of: PhantomData<fn() -> T>,
 }
@@ -25,8 +24,8 @@ pub struct Watch<T> {
 /// What a watch has seen.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Watched<T> {
-    /// All records that there are. Comes first, and again if the store no longer knows what was removed since
-    /// the last answer: forget all records that are not in here.
+    /// All records under the prefix. This comes first, and again if the store no longer knows what was removed since
+    /// the last answer. The caller must forget all records that are not in here.
     All(Vec<Record<T>>),
     /// The newest state of each record that has changed. States in between may be missing.
     Changes(Vec<Change<T>>),

@@ -34,7 +34,7 @@ pub struct Worker {
     /// 0 means each task's own lease.
     pub lease_ms: u64,
     pub wait_ms: u64,
-    /// Shown to people who look at tasks.
+    /// The worker's name, which is shown to people who look at tasks.
     pub name: String,
 }
 
@@ -136,7 +136,7 @@ impl Worker {
 
 struct OneTask {
     client: TaskStoreClient,
-    /// The lease began at some moment between these two.
+    /// The lease began at some moment between `sent` and `answered`.
     sent: Instant,
     answered: Instant,
     /// The lease length that each extend asks for.

@@ -135,7 +135,7 @@ impl Write {
         Ok(written)
     }
 
-    /// Adds an effect of the protocol, for what has no method here.
+    /// Adds any effect of the protocol, also one that has no method here.
     pub fn effect(mut self, effect: Effect) -> Write {
         let effect = Some(effect);
         self.request.effects.push(v1::Effect { effect });
@@ -150,7 +150,7 @@ impl Write {
     }
 }
 
-/// Rounds up, because 0 means without end.
+/// Returns the duration in milliseconds, rounded up, because 0 means no end.
 pub(crate) fn ms(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }

@@ -1,4 +1,4 @@
-//! What an object store answered, and what that means for the caller.
+//! Reads an object store's answer from the client's error, and decides what it means for the caller.
 //!
 //! The client tells few answers apart. A refused listing, a refused bulk deletion and a busy store are one kind of
 //! error to it, and every 409 means that the object exists. But the text of its innermost error has the answer's
@@ -119,12 +119,12 @@ pub fn read(access: Access, error: &Store) -> (Meaning, String) {
     let mut answer = Answer::read(&root);
     answer.is_of_identity |= asked.contains(POD_IDENTITY);
     let mut reason = answer.reason();
-    // A machine outside a cloud has nobody to ask. So no answer means the same as a refusal.
+    // A machine outside a cloud has no identity service, so silence means the same as a refusal.
     let is_refused = answer.status.is_none_or(|status| status < 429);
     if is_refused && MACHINE_IDENTITY.iter().any(|part| asked.contains(part)) {
         return (NO_CREDENTIALS, reason);
     }
-    // The reason for a failed connection does not say to whom.
+    // The reason for a failed connection does not name the host.
     if answer.status.is_none()
         && answer.code.is_none()
         && let Some(host) = host(&asked)
@@ -201,7 +201,8 @@ impl<'a> Answer<'a> {
         }
     }
 
-    /// Only code and message are taken of an answer that has them: the rest repeats the request and its signature.
+    /// Returns the reason in one line. If the answer has a code, only that and the message are used: the rest repeats
+    /// the request and its signature.
     fn reason(&self) -> String {
         match (&self.code, &self.message) {
             (Some(code), Some(message)) => shortened(&format!("{code}: {message}")),
@@ -210,7 +211,7 @@ impl<'a> Answer<'a> {
         }
     }
 
-    /// Returns `None` if there was no answer, or one that says nothing of itself.
+    /// Returns `None` if there was no answer, or if neither its code nor its status tells a meaning.
     fn meaning(&self, access: Access) -> Option<Meaning> {
         let status = self.status.unwrap_or_default();
         if self.is_of_identity {
@@ -249,7 +250,7 @@ fn undeleted(text: &str) -> Option<(&str, &str)> {
     Some((message, code))
 }
 
-/// Returns what an error means that no server has answered.
+/// Returns the meaning of an error by its kind, for errors without a telling answer.
 fn of_kind(access: Access, error: &Store) -> Meaning {
     use io::ErrorKind::{PermissionDenied, ReadOnlyFilesystem};
     let is_refused = |cause: &(dyn StdError + 'static)| {
@@ -267,7 +268,8 @@ fn of_kind(access: Access, error: &Store) -> Meaning {
     }
 }
 
-/// Writing and listing do not need the object to exist. So the bucket or folder around it is missing.
+/// Returns what "not found" means. Writing and listing need no existing object, so there the bucket or folder is
+/// missing.
 fn missing(access: Access) -> Meaning {
     match access {
         Access::Write | Access::Create | Access::List => NO_BUCKET,

@@ -30,7 +30,8 @@ pub async fn check(archive: &Archive, unique: &str) -> Result<(), Unfit> {
     let canary = archive.folder().join(format!("check-{unique}"));
     let checked = try_all(archive, &canary).await;
     checked.map_err(|unfit| match unfit {
-        // The same trouble is told in the same words each time, so without the name of this check's object.
+        // The error names the folder and not this check's object, so that the same trouble gives the same words each
+        // time.
         Unfit::Failed(Error::Unavailable { access, reason, .. }) => {
             let folder = archive.name_of(&archive.folder());
             Unfit::Failed(Error::unavailable(access, folder, reason))

@@ -1,4 +1,4 @@
-//! Connects to a destination. What the destination does not say comes from the provider's usual variables, in the
+//! Connects to a destination. Settings that the destination lacks come from the provider's usual variables, in the
 //! environment or in the Secret.
 
 use std::sync::Arc;
@@ -146,7 +146,7 @@ impl Destination {
         let account = account.ok_or_else(|| Error::invalid("account", required))?;
         let endpoint = self.endpoint_or(&given, &AZURE_ENDPOINTS)?;
         if let Some(mut endpoint) = endpoint {
-            // An IP address has no host for each account.
+            // Below an IP address the account cannot be a host name, so it goes into the path.
             let is_address = !matches!(endpoint.host(), Some(Host::Domain(_)));
             if endpoint.path() == "/" && (self.path_style || is_address) {
                 endpoint.set_path(account);
@@ -206,7 +206,7 @@ async fn stands_in_path(bucket: &str, endpoint: Option<&Url>) -> bool {
     let host = endpoint.host_str().unwrap_or_default();
     let port = endpoint.port_or_known_default().unwrap_or_default();
     let is_known = async |host: String| tokio::net::lookup_host((host, port)).await.is_ok();
-    // A proxy may know hosts that this machine does not know. Then the store itself is among them.
+    // If this machine cannot resolve even the store's own host, a proxy may resolve both names.
     !is_known(format!("{bucket}.{host}")).await && is_known(host.to_owned()).await
 }
 

@@ -104,7 +104,7 @@ impl Variables {
         self.0.get(name).map(String::as_str)
     }
 
-    /// Adds those of the others that are missing here.
+    /// Adds the variables of `others` that are not set here.
     pub fn or(mut self, others: Variables) -> Variables {
         for (name, value) in others.0 {
             self.0.entry(name).or_insert(value);
@@ -118,7 +118,7 @@ impl Variables {
         self
     }
 
-    /// Returns those that the provider's client knows, each with the client's own name for it.
+    /// Returns the variables that the provider's client knows, each with the client's own name for it.
     pub fn options<K: FromStr>(&self) -> impl Iterator<Item = (K, &str)> {
         self.0.iter().filter_map(|(name, value)| {
             let key = name.to_ascii_lowercase().parse().ok()?;

@@ -17,7 +17,7 @@ use limits::{BACKUP_SEGMENTS_DELETED_MAX, BACKUP_SEGMENTS_KNOWN_MAX, RESTORE_MS_
 pub async fn delete(archive: &Archive, name: &BackupName) -> Result<(), Error> {
     match read_manifest(archive, name).await {
         Ok(manifest) => gone::keep(archive, &manifest).await?,
-        // What a backup without a readable manifest held cannot be kept.
+        // Without a readable manifest, the name of the backup is not kept.
         Err(error) if error.is_final() || matches!(error, Error::Forbidden { .. }) => {}
         Err(error) => return Err(error),
     }

@@ -132,7 +132,7 @@ impl Destination {
     }
 }
 
-/// Parses the address of a store. `field` is where it comes from.
+/// Parses the address of a store. Errors name `field` as its source.
 pub fn endpoint(field: &'static str, text: &str) -> Result<Url, Error> {
     let url = Url::parse(text).ok().filter(|url| {
         matches!(url.scheme(), "http" | "https")

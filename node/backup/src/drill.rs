@@ -30,7 +30,7 @@ const VOLUME: &str = "volume";
 /// The result of a drill.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Drilled {
-    /// What a restore would give now.
+    /// The state that a restore would give now.
     pub restorable: Facts,
     /// The previous backup, if the log after it led to the state of the newest one.
     pub compared: Option<BackupName>,
@@ -105,7 +105,7 @@ fn is_segment(object: &str) -> bool {
     object.ends_with(".segment")
 }
 
-/// Whether the state that was replayed is that of the backup.
+/// Checks that the replayed state is that of the backup.
 pub fn is_same(replayed: &Facts, backup: &Manifest) -> Result<(), String> {
     let replayed_says = (&replayed.state_hash, replayed.log_id, replayed.tasks);
     let it_says = (

@@ -1,7 +1,8 @@
 //! Keeps the names of backups that were deleted. A tool may order a deleted backup again, under its name and with later
 //! data, and nobody would notice that the name stands for another state.
 //!
-//! Names that nobody chooses are not kept: those of a schedule tell the minute, and those of chains the log index.
+//! Generated names are not kept, because they already tell their state: those of a schedule contain the minute, and
+//! those of chains the log index.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -12,7 +13,7 @@ use super::manifest::Manifest;
 
 const BYTES_MAX: u64 = 4 << 10;
 
-/// What is left of a deleted backup.
+/// The note that stays in the bucket for a deleted backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Gone {
     /// The time of the state that the backup held.

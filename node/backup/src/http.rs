@@ -92,7 +92,7 @@ impl HttpService for Direct {
                 let redirect = Redirect::of(answer.headers());
                 return Err(HttpError::new(HttpErrorKind::Unknown, redirect));
             }
-            // With its own status, the client would repeat the request for half a minute.
+            // The client would retry a 501 for half a minute, and does not retry a 405.
             StatusCode::NOT_IMPLEMENTED => *answer.status_mut() = StatusCode::METHOD_NOT_ALLOWED,
             _ => {}
         }

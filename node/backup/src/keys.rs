@@ -20,7 +20,7 @@ use super::encryption::{Encrypted, Fresh, KEY_BYTES, cipher, encrypt, is_encrypt
 use super::error::Error;
 use limits::BACKUP_KEY_ID_CHARS_MAX;
 
-/// More bytes than the text of any key has.
+/// How much of a key's file is read. The text of a valid key is shorter.
 const TEXT_BYTES_MAX: u64 = 64;
 
 /// The folder with the keys. `None` means that nothing is encrypted.

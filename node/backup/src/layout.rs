@@ -9,7 +9,7 @@ use super::error::Error;
 use limits::{BACKUP_CLUSTER_ID_CHARS_MAX, BACKUP_NAME_CHARS_MAX};
 use storage::identity::Lineage;
 
-/// Returns a lineage whose names can be those of folders.
+/// Returns the lineage, after checking that its cluster id and incarnation are fit to name folders.
 pub fn lineage(cluster_id: &str, incarnation: u16) -> Result<Lineage, Error> {
     let is_ours = |b: u8| b.is_ascii_alphanumeric() || b == b'-';
     let lengths = 1..=BACKUP_CLUSTER_ID_CHARS_MAX;

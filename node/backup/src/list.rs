@@ -32,7 +32,7 @@ pub enum State {
     Unreadable(Error),
 }
 
-/// Returns what the bucket holds of each lineage, sorted by these.
+/// Returns the archive of each lineage in the bucket, sorted by lineage.
 pub async fn archives(bucket: &Bucket) -> Result<Vec<Archive>, Error> {
     let mut found = Vec::new();
     for cluster_id in bucket.folders(&Path::default()).await? {

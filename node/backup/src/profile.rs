@@ -76,7 +76,7 @@ fn content(path: &Path) -> Result<String, Error> {
     }
 }
 
-/// Returns the settings below the header `[name]`, by the names of the variables for the same: `region` is
+/// Returns the settings below the header `[name]`, under the names of the matching variables: `region` becomes
 /// `AWS_REGION`.
 fn section(text: &str, name: &str) -> Option<Variables> {
     let mut found = None;

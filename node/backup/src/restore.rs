@@ -275,8 +275,8 @@ fn at_least(backup: &Manifest) -> String {
     )
 }
 
-/// Reads the log in the bucket a second time. `segments` has their first indexes, by the first entry that was taken
-/// from each.
+/// Reads the log in the bucket a second time. `segments` maps the first entry that was taken from each segment to that
+/// segment's first index.
 fn again(archive: Archive, segments: BTreeMap<u64, u64>) -> Again {
     let runtime = Handle::current();
     Box::new(move |index| {

@@ -59,7 +59,7 @@ impl Changes {
 
     /// Returns when the status may differ from the last one taken.
     pub async fn changed(&mut self) {
-        // Before Raft runs and after it has ended, the last two never come.
+        // The last two branches never fire before Raft runs or after it has ended.
         tokio::select! {
             _ = self.phase.changed() => {}
             _ = self.own.changed() => {}

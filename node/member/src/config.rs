@@ -49,7 +49,7 @@ pub struct RestoreOrder {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Config {
     pub data_dir: PathBuf,
-    /// The stamp on the volume must agree.
+    /// The identity of this member. The stamp on the volume must agree with it.
     pub member: Identity,
     /// The stable DNS name, with `:port` if the peer port is not the usual one.
     pub name: MemberName,
@@ -69,7 +69,7 @@ pub struct Config {
     pub access: Option<AccessRow>,
     /// The address of the client and health ports.
     pub listen: IpAddr,
-    /// A second address of the same two ports. A machine that lacks it does without.
+    /// A second address of the same two ports. The address is skipped if the machine does not have it.
     pub also_listen: Option<IpAddr>,
     /// The address of the admin and peer ports. It differs from `listen` only for `taskstore dev`.
     pub internal: IpAddr,

@@ -84,7 +84,8 @@ impl Running {
         }
     }
 
-    /// Waits until a store that begins has the rules that this member was told. Nobody is served before.
+    /// Waits until a store that begins has the rules of access that this member was given. No client is served before
+    /// that.
     pub async fn begin_with_rules(&self, member: &Member) {
         while let Some(wanted) = member.begins_with() {
             let found = self.state.read(|state| state.access().cloned());

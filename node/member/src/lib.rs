@@ -52,13 +52,13 @@ pub struct Member {
     inspected: OnceLock<Inspected>,
     format_asked: Notify,
     restore: watch::Sender<Option<v1::RestoreStatus>>,
-    /// The id of the last key that has signed a token and that no issuer shows.
+    /// The id of the last key that a token has named and that no issuer has.
     pub unknown_key: watch::Sender<String>,
     /// The rules of access with which the store begins, if it has any.
     begins_with: watch::Sender<Option<Option<AccessRow>>>,
 }
 
-/// What a member has found on its volume, which it only reports on.
+/// The findings of a member that only inspects its volume.
 pub struct Inspected {
     pub raft: v1::RaftStatus,
     /// Whether the volume was ever written to.
@@ -108,7 +108,7 @@ impl Member {
         }
     }
 
-    /// Returns who may do what once the store begins, if somebody has said so.
+    /// Returns the rules of access that were ordered for the store's beginning; `None` if there was no such order.
     pub fn begins_with(&self) -> Option<Option<AccessRow>> {
         self.begins_with.borrow().clone()
     }

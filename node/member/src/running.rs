@@ -73,7 +73,7 @@ impl Running {
         self.service.propose(command, deadline).await
     }
 
-    /// Returns whom the manifests of this member's backups name.
+    /// Returns this member as the manifests of its backups name it.
     pub fn creator(&self) -> Creator {
         Creator {
             member_id: self.home.stamp().identity.member_id,

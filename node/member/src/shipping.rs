@@ -58,8 +58,7 @@ struct Job {
 }
 
 impl Shipping {
-    /// Starts to ship as ordered, or stops shipping for `None`. The current order again only returns its
-    /// progress.
+    /// Starts to ship as ordered, or stops shipping for `None`. Repeating the current order only returns its progress.
     pub fn order(
         &self,
         running: Arc<Running>,

@@ -1,7 +1,7 @@
-//! What the requests of one connection share, and the task that runs them.
+//! The state that the requests of one connection share, and the task that runs them.
 //!
-//! A connection of HTTP/2 and the work for its requests are parts of one task. Each hand-over to another task would cost
-//! about as much as the work itself. What the connection has to say after each round leaves in one write.
+//! A connection of HTTP/2 and the work for its requests are parts of one task. Each hand-over to another task would
+//! cost about as much as the work itself. The output of each round leaves in one write.
 
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};

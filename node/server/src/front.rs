@@ -170,7 +170,7 @@ async fn whole(response: Response) -> Result<http::Response<Bytes>, Problem> {
     }
 }
 
-/// What a request speaks, by its headers.
+/// The protocol of a request, as its headers show it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Protocol {
     Grpc,

@@ -21,7 +21,7 @@ pub fn of_request(of: &'static Message) -> impl Iterator<Item = (&'static str, &
     same.filter_map(|(header, field)| Some((header, of.field(field)?)))
 }
 
-/// Refuses a header that must not be ignored, where the request has nothing that corresponds to it.
+/// Refuses `Idempotency-Key` on a request without a `request_id`, because that header must not be ignored.
 pub fn refuse_unused(of: &Message, headers: &HeaderMap) -> Result<(), Problem> {
     match of.field("request_id") {
         Some(_) => Ok(()),
@@ -89,7 +89,8 @@ fn revision(etag: &str) -> Option<u64> {
     etag.strip_prefix('"')?.strip_suffix('"')?.parse().ok()
 }
 
-/// Answers with the same ETag are equal byte by byte. If it is weak, they only show the same change of the record.
+/// Returns the ETag of a revision. Answers with the same strong ETag are equal byte by byte; with a weak one they only
+/// show the same revision.
 pub fn etag(revision: u64, is_weak: bool) -> HeaderValue {
     let weak = if is_weak { "W/" } else { "" };
     let etag = format!("{weak}\"{revision}\"");

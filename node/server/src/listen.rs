@@ -196,7 +196,7 @@ impl Connection {
         }
     }
 
-    /// Serves a connection. `certificate` is the common name in that of the client.
+    /// Serves a connection. `certificate` is the common name in the client's certificate.
     async fn http(
         self,
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,

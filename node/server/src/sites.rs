@@ -55,8 +55,8 @@ impl Sites {
             return Ok(());
         };
         let origin = headers.get(ORIGIN);
-        // Every browser sends the languages of its user, and no script can keep it from that. Of programs, `fetch` in
-        // Node does so, too, but it also says its mode. Browsers do that only if they name the site.
+        // Every browser sends the languages of its user, and no script can keep it from that. Node's `fetch` sends them
+        // too, but adds `Sec-Fetch-Mode`, which browsers send only together with `Sec-Fetch-Site`.
         let is_of_browser = origin.is_some() || headers.contains_key(ACCEPT_LANGUAGE);
         if !is_of_browser || headers.contains_key("sec-fetch-mode") {
             return Ok(());

@@ -45,7 +45,7 @@ impl Room {
             && connection.unread_bytes.load(Ordering::Relaxed) < UNREAD_CONNECTION_BYTES_MAX
     }
 
-    /// Returns `None` if the limits leave no room for so many bytes.
+    /// Returns `None` if the limits leave no room for `bytes`.
     fn take(bytes: usize, all: &Unread, connection: &Arc<OfConnection>) -> Option<Room> {
         let of_all = all.0.fetch_add(bytes, Ordering::Relaxed) + bytes;
         let of_connection = connection.unread_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;

@@ -48,8 +48,8 @@ pub struct Disk {
     _volume: Arc<Volume>,
 }
 
-/// Opens the disk. An error says nothing about what the disk holds: the next attempt may succeed. But the member of a
-/// laptop has no operator that could ask for the reason, so there everything that keeps it from starting is an error.
+/// Opens the disk. An error says nothing about what the disk holds: the next attempt may succeed. A standalone member
+/// has no operator that could ask for the reason of a refusal, so for it a refused disk is an error too.
 pub async fn open(member: &Arc<Member>, metrics: &Arc<Metrics>) -> anyhow::Result<Opened> {
     match open_disk(member, metrics).await {
         Ok(disk) => Ok(Opened::Ready(Box::new(disk))),
@@ -169,7 +169,7 @@ pub async fn load<D: log::disk::Disk>(
     })
 }
 
-/// What a member starts from, and the state of that.
+/// The decision of the start table, and the state that was loaded for it.
 struct Chosen {
     decision: Decision,
     held: Held,
@@ -221,8 +221,8 @@ pub async fn stamped(volume: &Arc<Volume>) -> Result<Option<Home>, StartError> {
     }
 }
 
-/// Completes a rewrite of the identity that was interrupted after its switch. Only for a directory that was found
-/// good.
+/// Completes a rewrite of the identity that was interrupted after its switch. Call this only for a directory that was
+/// found good.
 pub async fn finish_switch(volume: &Arc<Volume>, home: &Home) -> Result<(), StartError> {
     let (volume, home) = (volume.clone(), home.clone());
     Ok(blocking(move || volume.finish_switch(&home)).await?)

@@ -59,7 +59,7 @@ pub async fn look(member: &Member, volume: &Arc<Volume>) -> Result<Phase, StartE
     }
 }
 
-/// Returns what the member in the stamp has left, and whether that is nothing.
+/// Returns the Raft status that the member in the stamp has left, and whether that has no configuration yet.
 async fn read(home: &Home, stamp: &Stamp) -> Result<(v1::RaftStatus, bool), StartError> {
     let lineage = stamp.identity.lineage();
     let (surveyed, found) = disk::survey(home, lineage, Look::Whole).await?;

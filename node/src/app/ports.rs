@@ -45,7 +45,7 @@ pub struct ClientDoor<D = Service> {
     /// When the member stops serving. Set once it is asked to stop.
     closes_at: watch::Sender<Option<Instant>>,
     store_id: String,
-    /// Says why the service is not there yet. On a disk that is refused, it never will be.
+    /// The reason why the service is not there yet. If the disk is refused, the service never comes.
     readiness: watch::Receiver<Readiness>,
 }
 
@@ -71,8 +71,8 @@ impl<D: Door> ClientDoor<D> {
         self.closes_at.send_replace(Some(closes_at));
     }
 
-    /// Refuses the claims that are waiting, because the store has rules from now on, and nobody has asked who has sent
-    /// them. Their callers send them again.
+    /// Refuses the waiting claims when the store gets its first rules, because their callers were never identified. The
+    /// callers send them again.
     pub fn end_waits(&self) {
         self.closes_at.send_modify(|_| {});
     }
@@ -325,7 +325,7 @@ async fn bind_all(config: &Config, port: u16, name: &str) -> anyhow::Result<Vec<
     if let Some(ip) = config.also_listen {
         match bind(ip, port, name).await {
             Ok(listener) => bound.push(listener),
-            // Another program would get what is meant for this store.
+            // Another program has the address, and would get requests that are meant for this store.
             Err(error) if is_in_use(&error) => return Err(error),
             Err(error) => tracing::debug!(%error, "a second address is not there"),
         }
@@ -338,7 +338,7 @@ fn is_in_use(error: &anyhow::Error) -> bool {
     cause.is_some_and(|cause| cause.kind() == ErrorKind::AddrInUse)
 }
 
-/// Serves the same at every address of a port.
+/// Serves one router at every address of a port.
 async fn serve_all(
     listeners: Vec<TcpListener>,
     router: axum::Router,

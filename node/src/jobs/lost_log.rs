@@ -15,7 +15,7 @@ pub async fn noticed(mut events: Receiver<PeerEvent>) -> u64 {
     loop {
         match events.recv().await {
             Ok(PeerEvent::LogLost { index }) => return index,
-            // The leader repeats what this may have missed.
+            // If the receiver has lagged and missed the event, the leader causes it again.
             Ok(PeerEvent::PeerDown(_)) | Err(RecvError::Lagged(_)) => {}
             Err(RecvError::Closed) => std::future::pending().await,
         }

@@ -1,5 +1,5 @@
-//! Follows the rules of who may do what. With the first ones, requests that nobody has asked for a token end. Without
-//! any, only certificates may protect the store again.
+//! Follows the rules of who may do what. When a store gets its first rules, waiting claims end, because nobody checked
+//! their tokens. When it loses its rules, connections that may lack a certificate end.
 
 use std::sync::Arc;
 

@@ -27,7 +27,7 @@ use crate::stream::Caller;
 
 const RIGHTS: [&str; 5] = ["Create", "Work", "Read", "Write", "Manage"];
 
-/// The token of a caller, whose name it repeats.
+/// Returns the token of a caller: its name, repeated.
 pub fn token(name: &str) -> String {
     name.repeat(32)
 }
@@ -62,7 +62,7 @@ fn port() -> (Port, watch::Sender<Option<Arc<AccessRow>>>) {
     (port, sender)
 }
 
-/// Knows a token for each of the names.
+/// Returns callers with a token for each of the names.
 pub fn callers(names: &[impl AsRef<str>]) -> Arc<Callers> {
     let folder = tempfile::tempdir().unwrap();
     for name in names {

@@ -11,7 +11,7 @@ use crate::port::*;
 /// Checks a value against the schema at `place` in a document.
 fn check(document: &Value, place: &str, value: &Value) {
     let (mut schemas, mut compiler) = (Schemas::new(), Compiler::new());
-    // Only a name: the document is given here, and nothing is fetched.
+    // This URL is only a name: the document is given here, and nothing is fetched.
     let name = "file:///document.json";
     compiler.add_resource(name, document.clone()).unwrap();
     let schema = compiler.compile(&format!("{name}#{place}"), &mut schemas);
@@ -37,7 +37,7 @@ async fn the_document_is_valid() {
     assert_eq!(body["tasks_max"]["description"], "1 to 1,000; 0 means 1.");
 }
 
-/// Programs that are generated from the document could not make use of what it leaves out.
+/// A generated client can use only what the document names.
 #[tokio::test]
 async fn the_document_names_raw_values_and_conditional_requests() {
     let document = document(&Port::agreeable()).await;

@@ -196,7 +196,7 @@ async fn requests_that_never_end_take_a_bounded_part_of_the_memory() {
     assert_eq!(task().await.unwrap().status(), 201);
 }
 
-/// Clients that compress send it again in the way that the answer names.
+/// A client that compresses sends its message again, in an encoding that the answer names.
 #[tokio::test]
 async fn a_refused_compressed_message_says_what_is_accepted() {
     let port = Port::agreeable();

@@ -22,7 +22,7 @@ use crate::openapi::body;
 use crate::port::*;
 use crate::stream::Caller;
 
-/// The rights of callers. Only one operation after the other needs two.
+/// The sets of rights that callers have: each right alone, one pair that some operations need, and all.
 const MAY: [&[&str]; 7] = [
     &["Create"],
     &["Work"],
@@ -44,7 +44,7 @@ const PLACES: [(&str, &[&str], &[&str]); 6] = [
     ("m", &[], &[]),
 ];
 
-/// What a caller is let do.
+/// How much of a request a caller is allowed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Let {
     Nothing,

@@ -158,7 +158,7 @@ async fn a_stream_that_makes_no_sense_ends_with_the_reason() {
     assert!(refused.message().contains("at most"), "{refused}");
 }
 
-/// Lets each request through on a permit.
+/// A service that lets one request through for each permit.
 struct Gate(Semaphore);
 
 impl Door for Gate {
@@ -231,7 +231,7 @@ async fn no_more_calls_are_read_from_a_caller_that_reads_no_answers() {
     sending.await.unwrap();
 }
 
-/// Lets others go first many times before it answers.
+/// A service that yields to other work a hundred times before it answers.
 struct Polite;
 
 impl Door for Polite {

@@ -4,7 +4,7 @@ use super::member::Driver;
 use storage::snapshot::Position;
 use storage::types::{LogId, Vote};
 
-/// What a volume is when a member starts on it.
+/// The state of a volume when a member starts on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Life {
     Blank,

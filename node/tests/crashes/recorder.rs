@@ -88,7 +88,7 @@ impl Recorder {
         (recorder, watching)
     }
 
-    /// Records every step from now on. To be called between two steps.
+    /// Records every step from now on. Call this between two steps.
     pub fn record(&self, disk: ModelDisk) {
         let mut model = self.model();
         model.disk = Some(disk);

@@ -120,7 +120,7 @@ impl Content {
 pub enum End {
     /// The process is killed. The kernel's memory survives.
     Kill,
-    /// The power fails. Names and bytes that were not fsynced change as these say.
+    /// The power fails. Names and bytes that were not fsynced change as the two fields say.
     PowerCut { names: Names, bytes: Bytes },
 }
 
@@ -342,7 +342,7 @@ impl State {
 #[derive(Clone)]
 pub struct Left {
     tree: Tree,
-    /// Set after a kill: a later power cut can still take what was not fsynced.
+    /// The state at a kill, from which a later power cut can still take what was not fsynced.
     unsynced: Option<Arc<State>>,
 }
 
@@ -356,7 +356,7 @@ impl Left {
         &self.tree
     }
 
-    /// Returns an id that is equal for volumes with the same content that could lose the same.
+    /// Returns an id that is equal for two volumes if their content and their unsynced part are equal.
     pub fn id(&self) -> LeftId {
         let now = self.tree.id();
         let Some(state) = &self.unsynced else {

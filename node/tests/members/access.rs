@@ -36,7 +36,7 @@ impl Issuer {
         }
     }
 
-    /// Writes the token of an account, which ends after so many seconds, and returns its file.
+    /// Writes the token of an account, which ends after `seconds`, and returns its file.
     fn mount(&self, account: &str, seconds: i64) -> PathBuf {
         let now = (now_ms() / 1_000) as i64;
         let token = self.signer.sign(&json!({
@@ -275,13 +275,13 @@ async fn callers_are_known_by_their_certificate_and_by_a_token_that_can_end() {
     fs::write(&shown, "on-call".repeat(5)).unwrap();
     let on_call = cluster.client(&[0]).with_token_file(&shown);
     assert_eq!(reason(on_call.create(create("b")).await), "TOKEN_INVALID");
-    // The member finds a Secret that comes later, and that goes again.
+    // The member notices a Secret that appears after its start, and notices its removal.
     fs::create_dir(&tokens).unwrap();
     fs::copy(&shown, tokens.join("on-call")).unwrap();
     while on_call.create(create("b")).await.is_err() {
         tokio::time::sleep(ASK_AGAIN).await;
     }
-    // A token that comes counts, and not the certificate.
+    // If a caller shows both, the token counts and not the certificate.
     let both = known.with_token_file(&shown);
     let refused = both.claim(claim(0)).await.unwrap_err();
     assert!(

@@ -445,7 +445,7 @@ async fn the_backup_that_shipping_begins_with_is_as_slow_as_it_is_told_to_be() {
     assert!(began.elapsed() >= Duration::from_secs(2));
 }
 
-/// A chain of its own would leave the seconds between the backup and the chain that no restore can reach.
+/// If shipping began a chain of its own, no restore could reach the seconds between the backup and that chain.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_log_goes_on_from_a_backup_that_was_still_written_when_shipping_was_ordered() {
     let cluster = Cluster::serving(1).await;

@@ -91,7 +91,7 @@ impl Store {
         run(&self.address, arguments)
     }
 
-    /// Runs a command that must be done, and returns its output.
+    /// Runs a command that must succeed, and returns its output.
     pub fn done(&self, arguments: &[&str]) -> String {
         let said = self.run(arguments);
         assert_eq!(

@@ -71,7 +71,7 @@ fn ask(store: &Store, caller: &str, method: &str, path: &str, body: &str) -> (u1
     (answer.status, answer.json())
 }
 
-/// Does as the owner what must be done.
+/// Sends a request as the owner, which must succeed, and returns the answer.
 fn done(store: &Store, method: &str, path: &str, body: &Value) -> Value {
     let (status, answer) = ask(store, "owner", method, path, &body.to_string());
     assert!(status < 300, "{method} {path}: {answer}");
@@ -93,7 +93,7 @@ fn what_a_caller_may_not_see_answers_like_what_is_absent() {
         for route in &operation.routes {
             let path = route.path.replace("/v1/namespaces/{namespace}/", "");
             let path = path.replace("{id}", "NAME").replace("{name}", "NAME");
-            // Each name is taken once, so setting a schedule has to tell of another one with its name.
+            // Names of schedules are unique, so setting one has to reveal that another queue's schedule has the name.
             if !path.contains("NAME") || operation.name == "set_schedule" {
                 continue;
             }

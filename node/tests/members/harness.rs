@@ -17,7 +17,7 @@ use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
 pub const CLUSTER: &str = "6b6cbf1e-6f58-4a3c-9d0c-0d4f3c1c2d11";
-/// Generous, because the machine may be busy with other work.
+/// The limit for every wait. It is generous, because the machine may be busy with other work.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 /// The name in the certificates of the client ports.
 pub const SERVER_NAME: &str = "localhost";

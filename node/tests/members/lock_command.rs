@@ -52,7 +52,7 @@ fn signal(child: &Child, signal: &str) {
     );
 }
 
-/// Waits until the process has a handler for SIGTERM, which would end it before.
+/// Waits until the process has a handler for SIGTERM. Before that, the signal would end it.
 fn until_term_is_caught(child: &Child) {
     const TERM: u64 = 1 << 14;
     let caught = || {
@@ -143,7 +143,7 @@ fn a_value_is_written_under_the_lock_and_stays_for_the_next_holder() {
 /// Starts a process that SIGTERM does not end, and prints its id.
 const NESTED: &str = "sh -c 'trap \"\" TERM; echo $$; while :; do sleep 0.1; done' & ";
 
-/// Whether the process has not ended. One that nobody has waited for yet has.
+/// Whether the process still runs. A zombie does not.
 fn is_running(pid: &str) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     let state = stat.rsplit(')').next().unwrap().trim_start().chars().next();

@@ -177,7 +177,7 @@ fn what_no_file_names_is_told_and_removed_on_request() {
     store.done(&["queue", "set", "old", "--keep", "2d"]);
     store.done(&["queue", "pause", "old"]);
     store.done(&["schedule", "set", "old", "--every", "1h", "--queue", "q"]);
-    // What `CreateQueue` of SQS leaves behind is never told or removed.
+    // `apply` never reports or removes the queues that `CreateQueue` of SQS has made.
     store.done(&["queue", "set", "of-sqs", "--keep", "2d"]);
     store.done(&["record", "put", "sqs/queues/of-sqs", "{}"]);
     let file = store.dir.path().join("queues.yaml");

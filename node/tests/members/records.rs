@@ -385,7 +385,7 @@ async fn a_thousand_watchers_are_told_at_once() {
     }
     let took = began.elapsed();
     println!("{WATCHERS} watchers were told within {took:?}");
-    // Far above what it takes, because the machine may be busy with other work.
+    // The limit is far above the usual time, because the machine may be busy with other work.
     assert!(took < Duration::from_secs(5), "{took:?}");
     assert_eq!(last_index(&cluster, leader).await, index + 1);
 }

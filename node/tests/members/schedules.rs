@@ -65,7 +65,7 @@ async fn each_tick_has_one_task_while_leaders_die_and_one_comes_back_as_the_next
     let client = cluster.client(&[0, 1, 2]).with_deadline(PATIENCE);
     let set = client.set_schedule(schedule("often", EVERY_MS));
     let first_ms = set.await.unwrap().next_ms;
-    // Before a tick, while its entry is written and sent, and after it.
+    // The leader is killed before a tick, while the tick's entry is written and sent, and after that.
     for (round, from_tick_ms) in [-10, 0, 2, 5, 10, 20, 40].into_iter().enumerate() {
         let leader = cluster.leader().await;
         let next_ms = often(&client).await.next_ms;
@@ -94,7 +94,7 @@ async fn each_tick_has_one_task_while_leaders_die_and_one_comes_back_as_the_next
             unreachable!()
         };
         assert!(next > tick && (next - tick) % EVERY_MS == 0, "{ticks:?}");
-        // Only what was over when the store could create the last task again is left out.
+        // A tick is skipped only if it had passed by the time that the task before it was created.
         assert!(next - EVERY_MS <= *created_ms, "{ticks:?}");
     }
 }

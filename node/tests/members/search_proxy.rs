@@ -21,7 +21,7 @@ use crate::harness::Cluster;
 mod example;
 
 const LEASE: Duration = Duration::from_secs(30);
-/// Revocations whose ways to all members are measured. The machine may be busy with other work, so the median
+/// How many revocations are timed until they reach all members. The machine may be busy with other work, so the median
 /// counts.
 const REVOCATIONS: usize = 21;
 

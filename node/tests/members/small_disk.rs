@@ -18,7 +18,7 @@ const PAYLOAD_BYTES: usize = 256 << 10;
 const CUT: usize = 120;
 const TASKS: usize = 160;
 const SCRATCH: &str = "store-1/image";
-/// Less space than the new directory needs while the old one is still there.
+/// The free space of the small disk: less than the new directory needs while the old one is still there.
 const ROOM_BYTES: u64 = 12 << 20;
 
 /// Mounts a disk of $1 bytes at $2 and copies the contents of $3 to it. The rewrite runs until the file $4

@@ -16,7 +16,7 @@ use state::hash::of_payload;
 
 use crate::ledger::{Ledger, name, namespace, payload_of};
 
-/// Longer than any run, so that no lease expires.
+/// A lease outlasts any run, so that none expires.
 const LEASE_MS: u64 = 3_600_000;
 const PATIENCE: Duration = Duration::from_secs(60);
 

@@ -31,7 +31,7 @@ use ledger::Ledger;
 use load::Load;
 use state::command::TaskState;
 
-/// Far longer than any step takes. Only a cluster that never elects a leader uses it up.
+/// The limit for every wait, far longer than any step takes. Only a cluster that never elects a leader uses it up.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// How long a power cut waits for an install that it could hit.
 const INSTALL_PATIENCE: Duration = Duration::from_millis(300);

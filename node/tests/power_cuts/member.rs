@@ -40,7 +40,7 @@ const GEOMETRY: Geometry = Geometry {
     segment_bytes: 128 << 10,
     segments: 12,
 };
-/// Short, but long enough that a busy machine can keep a leader.
+/// The timings are short, but long enough that a busy machine can keep a leader.
 const TIMINGS: Timings = Timings {
     heartbeat_ms: 50,
     election_ms_min: 150,

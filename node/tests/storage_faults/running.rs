@@ -97,8 +97,8 @@ async fn kept_ones(tally: &mut Tally, scene: &Scene, damage: Damage, rng: &mut f
                 ..Fates::default()
             };
             if cuts && fates.newest == Snapshot::Bad {
-                // The cut would read payloads from the damaged snapshot, and end the process. The next start is
-                // the one without a cut.
+                // The cut would read payloads from the damaged snapshot, and end the process. The next start would then
+                // be the same as in the trial without a cut.
                 continue;
             }
             grow(&mut member, END + 1..=LATER).await;

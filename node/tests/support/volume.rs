@@ -20,7 +20,7 @@ use storage::store::Store;
 use storage::types::{Entry, LogId, TypeConfig};
 use taskstore::app::disk::{clears_marker, load};
 
-/// Far longer than any step takes. Only a deadlock uses it up.
+/// The limit for every wait, far longer than any step takes. Only a deadlock uses it up.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 pub fn format(root: &Path, identity: &Identity, geometry: Geometry) {

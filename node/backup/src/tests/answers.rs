@@ -16,7 +16,7 @@ struct Failed {
     source: Box<dyn StdError + Send + Sync>,
 }
 
-/// Returns what a caller who lists a bucket is told of this answer to this request of the client.
+/// Returns the error that a listing gives if the client's request `asked` gets this answer.
 fn told(asked: &'static str, answer: &str) -> Error {
     let source = Box::new(Failed {
         asked,

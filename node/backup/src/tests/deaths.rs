@@ -163,7 +163,7 @@ async fn retention() {
         ..Keep::default()
     };
     let requests = outlives_any_death(&memory, async |bucket| {
-        // So late, nobody can still be writing what the first try left unfinished.
+        // At this late time, nobody can still be writing what the first try left unfinished.
         prune(&ours(bucket), &keep, u64::MAX).await
     });
     assert!(requests.await >= 10);

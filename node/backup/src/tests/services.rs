@@ -276,7 +276,7 @@ async fn the_usual_variables_in_a_secret_say_where_the_store_is() {
         let has_token = variables.contains(&("AWS_SESSION_TOKEN", "t-1"));
         assert_eq!(cloud.seen("x-amz-security-token") == "t-1", has_token);
     }
-    // What the destination says itself comes first.
+    // The destination's own fields override the variables.
     let destination = Destination {
         region: Some("here".into()),
         ..Service::S3.destination(&endpoint)

@@ -7,7 +7,7 @@ use ring::signature::{
 };
 use serde::{Deserialize, Deserializer, de};
 
-/// How tokens may be signed. Those that need no key, or a shared one, are not read.
+/// The algorithms with which tokens may be signed. Algorithms without a key, or with a shared one, are refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum Algorithm {
@@ -56,7 +56,7 @@ pub fn read(set: &str) -> Vec<Key> {
 }
 
 impl Key {
-    /// Whether a token that names this key may be signed with it in this way.
+    /// Whether this key has this id and fits this algorithm.
     pub fn is_for(&self, algorithm: Algorithm, id: &str) -> bool {
         let is_of_kind = match &self.numbers {
             Numbers::Rsa { .. } => algorithm == Algorithm::Rs256,

@@ -26,7 +26,7 @@ use service::clock::now_ms;
 use state::access::Caller;
 use state::access::row::AccessRow;
 
-/// What a request shows of its caller.
+/// The proofs of identity that come with a request.
 #[derive(Clone, Default)]
 pub struct Shown {
     pub token: Option<Token>,
@@ -50,7 +50,7 @@ impl Token {
         }
     }
 
-    /// Returns the token in a header. Other ways to show who one is are not known here.
+    /// Returns the token in a header. Schemes other than `Bearer` are ignored.
     pub fn of(headers: &HeaderMap) -> Option<Token> {
         let (way, token) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
         way.eq_ignore_ascii_case("Bearer")
@@ -68,7 +68,7 @@ struct Known {
 /// The tokens of ServiceAccounts that were verified, by their hashes.
 #[derive(Default)]
 struct Verified {
-    /// The rules against which they were verified. Others may have other keys.
+    /// The rules against which the tokens were verified. Other rules may have other keys.
     rules: Option<Arc<AccessRow>>,
     tokens: HashMap<[u8; 32], Known>,
 }
@@ -89,7 +89,7 @@ impl Verified {
 }
 
 pub struct Callers {
-    /// Has a file for each token of the Secret.
+    /// The folder with a file for each token of the Secret.
     tokens_dir: Option<PathBuf>,
     /// The tokens of the folder with their names.
     of_secret: RwLock<Vec<(Token, String)>>,
@@ -124,7 +124,7 @@ impl Callers {
         let files = fs::read_dir(dir).into_iter().flatten().flatten();
         let tokens = files.filter_map(|file| {
             let name = file.file_name().into_string().ok()?;
-            // The kubelet keeps the files of a Secret in folders whose names begin so.
+            // The kubelet keeps the files of a Secret in folders whose names begin with two dots.
             let text = fs::read_to_string(file.path()).ok();
             let text = text.filter(|_| !name.starts_with("..")).unwrap_or_default();
             match text.trim().chars().count() {

@@ -12,7 +12,7 @@ use limits::{TOKEN_CLOCKS_MS_MAX, TOKEN_LIFE_MS_MAX};
 use state::access::Caller;
 use state::access::row::AccessRow;
 
-/// Why a token is refused. None of the words comes from the token.
+/// Why a token is refused. The message repeats nothing from the token.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Refused {
     Malformed,
@@ -54,7 +54,7 @@ struct Head {
     kid: String,
 }
 
-/// Times are in seconds.
+/// The claims of a token. Times are Unix seconds.
 #[derive(Deserialize)]
 struct Claims {
     iss: String,
@@ -73,7 +73,8 @@ enum Audience {
     Several(Vec<String>),
 }
 
-/// Returns whose token it is, and the Unix time in milliseconds at which it ends: with its key at the latest.
+/// Returns the token's caller, and the Unix time in milliseconds at which the token or its key ends, whichever is
+/// first.
 pub fn verify(token: &str, rules: &AccessRow, now_ms: u64) -> Result<(Caller, u64), Refused> {
     let (signed, signature) = token.rsplit_once('.').ok_or(Refused::Malformed)?;
     let (head, claims) = signed.split_once('.').ok_or(Refused::Malformed)?;

@@ -15,7 +15,8 @@ const DATE: &str = "x-amz-date";
 /// How far the time of a signature may be from now, in milliseconds.
 const APART_MS_MAX: u64 = 15 * 60 * 1_000;
 
-/// What a request says of its signature: `AWS4-HMAC-SHA256 Credential=NAME/SCOPE, SignedHeaders=a;b, Signature=…`.
+/// The signature of a request, from its header `AWS4-HMAC-SHA256 Credential=NAME/SCOPE, SignedHeaders=a;b,
+/// Signature=…`.
 pub struct Signature<'a> {
     /// The access key.
     pub name: &'a str,
@@ -74,7 +75,7 @@ impl<'a> Signature<'a> {
         }
     }
 
-    /// Returns the form of a request that is signed.
+    /// Returns the canonical form of a request, which the signature covers.
     fn request(&self, head: &Parts, body: &[u8]) -> String {
         let mut text = format!(
             "{}\n{}\n{}\n",

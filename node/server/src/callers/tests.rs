@@ -168,7 +168,7 @@ fn a_token_may_be_signed_with_rsa() {
         ..AccessRow::default()
     };
     let refused = |token: &str| verify(token, &row, 0).unwrap_err();
-    // The signature comes first, and it is right.
+    // The signature is checked before the audience, so this refusal shows that the signature is right.
     assert_eq!(refused(TOKEN), Refused::OtherAudience);
     let other = TOKEN.replace(".cC4h", ".dC4h");
     assert_eq!(refused(&other), Refused::BadSignature);

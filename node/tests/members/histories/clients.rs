@@ -12,7 +12,7 @@ use super::call::{Call, Condition, Effect, Event, Outcome, Seen, Write};
 use super::history::{History, ReadByAny};
 
 const NAMESPACE: &str = "shop";
-/// Short enough to end during a trial, when the holder never releases it.
+/// A lease is short enough to end during a trial if its holder never releases it.
 const LEASE_MS: u64 = 1_000;
 /// The longest pause between two calls. Without pauses, a record would be used up before a fault ends.
 const PAUSE_MS_MAX: u64 = 60;

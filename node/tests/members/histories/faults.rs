@@ -14,7 +14,7 @@ const WRITES: usize = 25;
 pub enum Fault {
     Killed,
     Paused,
-    /// No other member hears it or is heard by it. Clients still reach it.
+    /// The member and the others do not hear each other. Clients still reach it.
     CutOff,
     /// The member has lost one of the two others.
     HalfCutOff,

@@ -13,7 +13,7 @@ use crate::harness::PATIENCE;
 
 /// Records in use at a time.
 const RECORDS: usize = 4;
-/// Calls for one record. Then a new one takes its place, because long histories are hard to read.
+/// After this many calls a new record takes the place of one, because long histories are hard to read.
 const CALLS_EACH: usize = 100;
 
 pub struct History {
@@ -156,7 +156,8 @@ impl Told {
         Ok(())
     }
 
-    /// Whether the answer shows everything up to its revision, and that is as late as was asked for.
+    /// Whether the answer shows every write up to its revision, and that revision is at least the one that was asked
+    /// for.
     fn allows(&self, read: &ReadByAny) -> bool {
         let writes = self.calls.iter().filter_map(Call::done);
         let before = writes.filter(|(_, revision)| *revision <= read.revision);

@@ -52,8 +52,7 @@ impl Record {
 }
 
 impl Register {
-    /// Returns what the register can be after this call. There is nothing if the answer is wrong at this
-    /// point.
+    /// Returns the states that the register can have after this call; none if the answer is wrong at this point.
     pub fn after(&self, call: &Call) -> impl Iterator<Item = Register> {
         let with_lease = Some(self.clone());
         let states = with_lease

@@ -49,7 +49,7 @@ impl Relays {
         relays
     }
 
-    /// Notes the processes of the members. Has to be called after one was started again.
+    /// Notes the processes of the members. Call this after a member was started again.
     pub fn find_members(&self, cluster: &Cluster) {
         let processes = cluster.members.iter().map(|member| member.child.id());
         *self.processes.lock().unwrap() = processes.collect();

@@ -21,7 +21,7 @@ pub fn is_linearizable(calls: &[Call]) -> bool {
 }
 
 struct Search<'a> {
-    /// In the order of their answers, those without one last.
+    /// The calls in the order of their answers. Those without an answer come last.
     calls: Vec<&'a Call>,
     /// For each call whether it has taken effect.
     taken: Vec<bool>,
@@ -35,7 +35,7 @@ impl Search<'_> {
         };
         let until = self.calls[first].until();
         if until == u64::MAX {
-            // All that is left may never have taken effect.
+            // The remaining calls have no answer, so they may never have taken effect.
             return true;
         }
         for next in first..self.calls.len() {
@@ -56,8 +56,8 @@ impl Search<'_> {
     }
 }
 
-/// Shortens a history that is not linearizable: to its shortest wrong beginning, and to the calls without
-/// which that would be right.
+/// Shortens a history that is not linearizable: keeps its shortest wrong beginning, and of that only the calls that
+/// make it wrong.
 pub fn shortest(wrong: &[Call]) -> Vec<Call> {
     let mut ends: Vec<u64> = wrong.iter().map(|call| call.answered).collect();
     ends.sort_unstable();
