@@ -5,8 +5,8 @@ use http::header::{AUTHORIZATION, HOST};
 use http::request::Parts;
 use http::{HeaderMap, Uri};
 use jiff::Timestamp;
-use ring::digest::{SHA256, digest};
 use ring::hmac::{self, HMAC_SHA256, Key};
+use taskstore_api::tls::sha256_hex;
 
 use crate::error::{Case, Problem};
 
@@ -15,7 +15,8 @@ const DATE: &str = "x-amz-date";
 /// How far the time of a signature may be from now, in milliseconds.
 const APART_MS_MAX: u64 = 15 * 60 * 1_000;
 
-/// What a request says of its signature: `AWS4-HMAC-SHA256 Credential=NAME/SCOPE, SignedHeaders=a;b, Signature=…`.
+/// The signature of a request, from its header `AWS4-HMAC-SHA256 Credential=NAME/SCOPE, SignedHeaders=a;b,
+/// Signature=…`.
 pub struct Signature<'a> {
     /// The access key.
     pub name: &'a str,
@@ -59,7 +60,7 @@ impl<'a> Signature<'a> {
                 "the signature is refused: its time is more than 15 minutes from that of the store";
             return Err(Problem::new(Case::TokenExpired, detail));
         }
-        let hash = hex(digest(&SHA256, self.request(head, body).as_bytes()).as_ref());
+        let hash = sha256_hex(self.request(head, body).as_bytes());
         let text = format!("{WAY}\n{}\n{}\n{hash}", self.date, self.scope);
         let key = format!("AWS4{}", secret.unwrap_or_default()).into_bytes();
         let key = self.scope.split('/').fold(key, |key, part| {
@@ -74,7 +75,7 @@ impl<'a> Signature<'a> {
         }
     }
 
-    /// Returns the form of a request that is signed.
+    /// Returns the canonical form of a request, which the signature covers.
     fn request(&self, head: &Parts, body: &[u8]) -> String {
         let mut text = format!(
             "{}\n{}\n{}\n",
@@ -87,11 +88,7 @@ impl<'a> Signature<'a> {
             let words: Vec<_> = value.split_whitespace().collect();
             text += &format!("{name}:{}\n", words.join(" "));
         }
-        text + &format!(
-            "\n{}\n{}",
-            self.headers,
-            hex(digest(&SHA256, body).as_ref())
-        )
+        text + &format!("\n{}\n{}", self.headers, sha256_hex(body))
     }
 }
 
