@@ -2,18 +2,21 @@
 //! hand on a quiet machine.
 //!
 //! `cargo run --release -p taskstore-node --example task_weight -- pending`, or `grouped`, `scheduled`, `completed`,
-//! `speed`. Each needs its own process, so that no measurement reuses memory that another one freed.
+//! `speed`, `queues`. Each needs its own process, so that no measurement reuses memory that another one freed.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use state::command::{
-    Claim, Command, CreateTasks, Entry, Extras, Lease, NewTask, Outcome, Settle, SettleAction, Tie,
+    Claim, Command, CreateTasks, Entry, Extras, Lease, NewTask, Outcome, RulesChange, SetRules,
+    Settle, SettleAction, Tie,
 };
+use state::encoded::Encoded;
 use state::hash::of_payload;
 use state::id::{Name, TaskId};
 use state::tables::Tables;
-use state::{At, Bounds, State};
+use state::{At, Bounds, FEATURE_LEVEL, State};
+use taskstore_api::v1;
 
 /// Some day in 2026.
 const START_MS: u64 = 1_790_000_000_000;
@@ -61,6 +64,8 @@ struct Bench {
     /// Every so many entries the tables are copied, and the copy is kept until the next one.
     copy_every: Option<u64>,
     copy: Tables,
+    /// Batches go to this many queues in turn; 0 stands for one.
+    queues: u64,
 }
 
 impl Bench {
@@ -84,6 +89,29 @@ impl Bench {
         let outcomes = self.state.apply(at, entry, &mut effects);
         *spent += busy() - before;
         outcomes.expect("a known level").remove(0)
+    }
+
+    fn queue(&self, batch: u64) -> Name {
+        name(&format!("q{}", batch % self.queues.max(1)))
+    }
+
+    /// Gives every queue limits that each claim is counted against, and that none reaches.
+    fn limit_queues(&mut self) {
+        let unmeasured = &mut Duration::default();
+        self.apply(Command::SetLevel(FEATURE_LEVEL), unmeasured);
+        for number in 0..self.queues {
+            let rules = v1::QueueRules {
+                running_max: 1_000,
+                starts_max: 1_000_000,
+                ..Default::default()
+            };
+            let set = SetRules {
+                namespace: name("ns"),
+                queue: self.queue(number),
+                change: RulesChange::Rules(Encoded(rules)),
+            };
+            self.apply(Command::SetRules(set), unmeasured);
+        }
     }
 
     fn create(&mut self, not_before_ms: u64, groups: u64, spent: &mut Duration) {
@@ -117,7 +145,7 @@ impl Bench {
                 .collect();
             let create = CreateTasks {
                 namespace: name("ns"),
-                queue: name("q"),
+                queue: self.queue(first / BATCH),
                 tasks,
             };
             let outcome = self.apply(Command::CreateTasks(create), spent);
@@ -132,7 +160,7 @@ impl Bench {
         for round in 0..ROWS / BATCH {
             let claim = Claim {
                 namespace: name("ns"),
-                queues: vec![name("q")],
+                queues: vec![self.queue(round)],
                 tasks_max: BATCH as u32,
                 bytes_max: 1 << 20,
                 lease_ms: 0,
@@ -193,7 +221,8 @@ fn main() {
             bench.claim_and_complete(&mut Duration::default(), &mut spent);
         }
         "speed" => return speed(),
-        _ => panic!("pending, grouped, scheduled, completed or speed"),
+        "queues" => return queues(),
+        _ => panic!("pending, grouped, scheduled, completed, speed or queues"),
     }
     report(&what, &bench, before);
 }
@@ -223,5 +252,18 @@ fn speed() {
         println!(
             "a copy every {copy_every:?} entries: {create} creates/s, {claim} claims/s, {complete} completes/s"
         );
+    }
+}
+
+/// Measures whether a task costs more when the same tasks are spread over more queues with limits.
+fn queues() {
+    for queues in [1, 1_000, 10_000] {
+        let (mut bench, mut spent) = (Bench { queues, ..bench() }, [Duration::ZERO; 3]);
+        let [create, claim, complete] = &mut spent;
+        bench.limit_queues();
+        bench.create(0, 0, create);
+        bench.claim_and_complete(claim, complete);
+        let each = spent.iter().sum::<Duration>() / ROWS as u32;
+        println!("{queues} queues: {each:.1?} to create, claim and complete a task");
     }
 }
