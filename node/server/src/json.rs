@@ -102,14 +102,11 @@ impl<'de> Visitor<'de> for Anything {
 
 #[cfg(test)]
 mod tests {
-
     use prost::Message as _;
-    use prost_types::field_descriptor_proto::{Label, Type};
-    use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorProto};
     use serde_json::json;
 
     use super::*;
-    use crate::protocol::{self, Message};
+    use crate::protocol::{Field, Kind, Message};
 
     /// A message with numbers that have a sign, in each kind of field.
     #[derive(Clone, PartialEq, prost::Message)]
@@ -122,39 +119,42 @@ mod tests {
         added: Vec<i64>,
     }
 
-    /// Describes `Sample` as the compiler of `.proto` files does.
-    fn sample() -> &'static Message {
-        let field = |name: &str, number, kind, label| FieldDescriptorProto {
-            name: Some(name.to_owned()),
-            json_name: Some(name.to_owned()),
-            number: Some(number),
-            label: Some(label as i32),
-            r#type: Some(kind as i32),
-            ..FieldDescriptorProto::default()
-        };
-        let (one, many) = (Label::Optional, Label::Repeated);
-        let max = FieldDescriptorProto {
-            oneof_index: Some(0),
-            proto3_optional: Some(true),
-            ..field("max", 2, Type::Sint64, one)
-        };
-        let message = DescriptorProto {
-            name: Some("Sample".to_owned()),
-            field: vec![
-                field("by", 1, Type::Sint64, one),
-                max,
-                field("added", 3, Type::Sint64, many),
-            ],
-            ..DescriptorProto::default()
-        };
-        protocol::message_of(&FileDescriptorProto {
-            message_type: vec![message],
-            ..FileDescriptorProto::default()
-        })
-    }
+    const BY: Field = Field {
+        name: "by",
+        camel_name: "by",
+        about: "",
+        number: 1,
+        within: None,
+        kind: Kind::Signed,
+        is_list: false,
+        is_optional: false,
+        is_required: false,
+    };
+
+    /// No single message of the protocol has all these fields.
+    static SAMPLE: Message = Message {
+        name: "Sample",
+        about: "",
+        is_choice: false,
+        fields: &[
+            BY,
+            Field {
+                name: "max",
+                number: 2,
+                is_optional: true,
+                ..BY
+            },
+            Field {
+                name: "added",
+                number: 3,
+                is_list: true,
+                ..BY
+            },
+        ],
+    };
 
     fn sample_of(json: &str) -> Result<Sample, String> {
-        let read = read(sample(), None, &[], json.as_bytes());
+        let read = read(&SAMPLE, None, &[], json.as_bytes());
         let encoded = read.map_err(|problem| problem.detail)?;
         Ok(Sample::decode(&encoded[..]).unwrap())
     }
@@ -167,13 +167,13 @@ mod tests {
             added: vec![0, 1, -1, i64::MAX],
         };
         let encoded = full.encode_to_vec();
-        let shown = serde_json::to_value(Shown::new(sample(), &encoded, true)).unwrap();
+        let shown = serde_json::to_value(Shown::new(&SAMPLE, &encoded, true)).unwrap();
         let expected = json!({
             "by": i64::MIN, "max": -1, "added": [0, 1, -1, i64::MAX],
         });
         assert_eq!(shown, expected);
         assert_eq!(sample_of(&shown.to_string()), Ok(full));
-        let empty = serde_json::to_value(Shown::new(sample(), &[], true)).unwrap();
+        let empty = serde_json::to_value(Shown::new(&SAMPLE, &[], true)).unwrap();
         assert_eq!(empty, json!({"by": 0, "added": []}));
     }
 

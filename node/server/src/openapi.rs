@@ -83,7 +83,7 @@ impl Part<'_> {
         };
         of.fields.iter().all(|field| match field.kind {
             Kind::Message(index) => self.is_whole(protocol::at(index)),
-            _ => !named.contains(&field.name.as_str()),
+            _ => !named.contains(&field.name),
         })
     }
 }
@@ -108,7 +108,7 @@ impl Schemas {
         };
         let mut call = json!({
             "operationId": id,
-            "tags": [operation.grpc.map_or(OF_HTTP, |grpc| &grpc.service)],
+            "tags": [operation.grpc.map_or(OF_HTTP, |grpc| grpc.service)],
             "responses": self.responses(operation, route),
         });
         describe(&mut call, operation.about());
@@ -124,10 +124,10 @@ impl Schemas {
             let mut outside = named.clone();
             if let Content::Raw(field) = content {
                 call["requestBody"] = json!({"content": {"application/octet-stream": {}}});
-                outside.push(&field.name);
+                outside.push(field.name);
             }
             let fields = operation.request.fields.iter();
-            let of_query = fields.filter(|field| !outside.contains(&field.name.as_str()));
+            let of_query = fields.filter(|field| !outside.contains(&field.name));
             parameters.extend(of_query.map(|field| self.query_parameter(field, part)));
         }
         let same = headers::of_request(operation.request);
@@ -182,17 +182,17 @@ impl Schemas {
         if !part.is_whole(of) {
             return self.members(of, part);
         }
-        if !self.0.contains_key(&of.name) {
+        if !self.0.contains_key(of.name) {
             let members = self.members(of, part);
-            self.0.insert(of.name.clone(), members);
+            self.0.insert(of.name.to_owned(), members);
         }
         json!({"$ref": format!("#/components/schemas/{}", of.name)})
     }
 
     fn members(&mut self, of: &'static Message, part: Part) -> Value {
         let (mut members, mut required) = (Map::new(), Vec::new());
-        for field in &of.fields {
-            let is_leased = field.within.is_some() && LEASED.contains(&field.name.as_str());
+        for field in of.fields {
+            let is_leased = field.within.is_some() && LEASED.contains(&field.name);
             let (is_asked, is_required) = match part {
                 // Nothing can be done to a lease that is not fully named.
                 Part::Request { named } => {
@@ -204,7 +204,7 @@ impl Schemas {
                 Part::Answer => {
                     let may_lack = match field.kind {
                         Kind::Bytes { .. } => true,
-                        Kind::Name(_) => MAY_LACK.contains(&(&of.name, &field.name)),
+                        Kind::Name(_) => MAY_LACK.contains(&(of.name, field.name)),
                         _ => field.is_optional,
                     };
                     (true, !may_lack)
@@ -213,13 +213,13 @@ impl Schemas {
             if !is_asked {
                 continue;
             }
-            members.insert(field.name.clone(), self.value(field, part));
+            members.insert(field.name.to_owned(), self.value(field, part));
             if is_required {
-                required.push(field.name.as_str());
+                required.push(field.name);
             }
             if let Kind::Bytes { plain } = &field.kind {
                 let about = format!("The same as `{}`, as plain JSON.", field.name);
-                members.insert(plain.clone(), json!({"description": about}));
+                members.insert(plain.to_string(), json!({"description": about}));
             }
         }
         let mut schema = json!({
@@ -229,7 +229,7 @@ impl Schemas {
         if !required.is_empty() {
             schema["required"] = required.into();
         }
-        describe(&mut schema, &of.about);
+        describe(&mut schema, of.about);
         if of.is_choice {
             schema["minProperties"] = 1.into();
             schema["maxProperties"] = 1.into();
@@ -252,7 +252,7 @@ impl Schemas {
         if field.is_list {
             one = json!({"type": "array", "items": one});
         }
-        describe(&mut one, &field.about);
+        describe(&mut one, field.about);
         one
     }
 }
@@ -264,7 +264,7 @@ fn header_parameter(name: &str, about: &str) -> Value {
 fn path_parameter(name: &str, request: &Message) -> Value {
     let mut parameter =
         json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}});
-    let about = request.field(name).map_or("", |field| field.about.as_str());
+    let about = request.field(name).map_or("", |field| field.about);
     describe(&mut parameter, about);
     parameter
 }

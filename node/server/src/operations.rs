@@ -273,8 +273,7 @@ impl Operation {
     /// Finds the operation of a gRPC path.
     pub fn of_grpc(path: &str) -> Option<&'static Operation> {
         static BY_PATH: LazyLock<HashMap<&str, &Operation>> = LazyLock::new(|| {
-            let paths =
-                all().filter_map(|operation| Some((operation.grpc?.path.as_str(), operation)));
+            let paths = all().filter_map(|operation| Some((operation.grpc?.path, operation)));
             paths.collect()
         });
         BY_PATH.get(path).copied()
@@ -288,7 +287,7 @@ impl Operation {
 
     /// Returns what the operation does, for people.
     pub fn about(&self) -> &str {
-        self.grpc.map_or(&self.request.about, |grpc| &grpc.about)
+        self.grpc.map_or(self.request.about, |grpc| grpc.about)
     }
 
     /// Returns whether the operation changes one thing and has an answer of a few bytes.
@@ -350,11 +349,7 @@ mod tests {
     #[test]
     fn each_method_of_grpc_has_a_row() {
         for method in protocol::all_methods() {
-            assert!(
-                Operation::of_grpc(&method.path).is_some(),
-                "{}",
-                method.path
-            );
+            assert!(Operation::of_grpc(method.path).is_some(), "{}", method.path);
         }
     }
 }

@@ -133,7 +133,7 @@ fn whole(
 /// Returns the error for a message that has none of its fields.
 fn none_of(at: Fields, message: &str) -> Invalid {
     let fields = protocol::message(message).fields.iter();
-    let names: Vec<&str> = fields.map(|field| field.name.as_str()).collect();
+    let names: Vec<&str> = fields.map(|field| field.name).collect();
     at.invalid("", format!("must have one of {}", names.join(", ")))
 }
 

@@ -48,12 +48,12 @@ impl<O: Options> Fields<O> {
 
 fn fields<O: Options>() -> impl Iterator<Item = &'static Field> {
     let fields = protocol::message(O::Of::NAME).fields.iter();
-    fields.filter(|field| field.name != "namespace" && !O::WITHOUT.contains(&field.name.as_str()))
+    fields.filter(|field| field.name != "namespace" && !O::WITHOUT.contains(&field.name))
 }
 
 /// Returns the names by which clap knows the options of a message.
 pub fn names<O: Options>() -> impl Iterator<Item = &'static str> {
-    fields::<O>().map(|field| field.name.as_str())
+    fields::<O>().map(|field| field.name)
 }
 
 /// Returns the name of an option. Where there may be several values, the option names a single one.
@@ -67,7 +67,7 @@ fn option(field: &Field) -> String {
 }
 
 fn argument<O: Options>(field: &'static Field) -> Arg {
-    let name = field.name.as_str();
+    let name = field.name;
     let argument = Arg::new(name).help(field.about.trim_end_matches('.'));
     if O::AS_IN_FILES {
         let setting = Setting::of(protocol::message(O::Of::NAME), field);
@@ -104,7 +104,7 @@ fn argument<O: Options>(field: &'static Field) -> Arg {
             Kind::Bytes { .. } => STANDARD.encode(text),
             _ => text.to_owned(),
         };
-        let one = [(field.name.clone(), text.clone())];
+        let one = [(field.name.to_owned(), text.clone())];
         let read = read_parameters(protocol::message(O::Of::NAME), &[], &one);
         read.map(|_| Value::from(text))
             .map_err(|problem| problem.detail)
@@ -129,9 +129,9 @@ impl<O: Options> FromArgMatches for Fields<O> {
     fn from_arg_matches(found: &ArgMatches) -> Result<Self, Error> {
         let value = |field: &Field| {
             if is_switch::<O>(field) {
-                return found.get_flag(&field.name).then(|| true.into());
+                return found.get_flag(field.name).then(|| true.into());
             }
-            let mut values = found.get_many::<Value>(&field.name)?;
+            let mut values = found.get_many::<Value>(field.name)?;
             if !field.is_list {
                 return values.next().cloned();
             }
@@ -139,7 +139,7 @@ impl<O: Options> FromArgMatches for Fields<O> {
             let items = values.filter_map(Value::as_str);
             Some(items.flat_map(|text| text.split(',')).collect())
         };
-        let given = fields::<O>().filter_map(|field| Some((field.name.clone(), value(field)?)));
+        let given = fields::<O>().filter_map(|field| Some((field.name.to_owned(), value(field)?)));
         Ok(Fields {
             given: given.collect(),
             of: PhantomData,

@@ -44,7 +44,7 @@ impl Setting {
     }
 
     pub fn name(self) -> String {
-        plain_name(&self.field.name)
+        plain_name(self.field.name)
     }
 
     fn is_time(self) -> bool {
@@ -107,7 +107,7 @@ impl Setting {
 
     /// Returns the value of this setting among those of a message.
     pub fn value(self, values: &Values) -> &Value {
-        values.get(&self.field.name).unwrap_or(&Value::Null)
+        values.get(self.field.name).unwrap_or(&Value::Null)
     }
 }
 

@@ -26,16 +26,16 @@ pub fn fields<M: Message + Name>(message: &M) -> Vec<Line> {
 }
 
 fn add(of: &'static protocol::Message, values: &Values, lines: &mut Vec<Line>) {
-    for field in &of.fields {
-        match (&field.kind, values.get(&field.name)) {
+    for field in of.fields {
+        match (&field.kind, values.get(field.name)) {
             (Kind::Message(inner), Some(Value::Object(values))) => {
                 add(protocol::at(*inner), values, lines);
             }
             (Kind::Message(_) | Kind::Bytes { .. }, _) | (_, None) => {}
             (Kind::Name(_), Some(Value::String(name))) => {
-                lines.push((field.name.clone(), name.to_lowercase()));
+                lines.push((field.name.to_owned(), name.to_lowercase()));
             }
-            (_, Some(value)) => lines.push(line(&field.name, value)),
+            (_, Some(value)) => lines.push(line(field.name, value)),
         }
     }
 }

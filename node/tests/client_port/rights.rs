@@ -166,8 +166,8 @@ impl Ways {
                 _ => encode::read(of, found.route.body, named, ask.body.as_bytes()),
             };
             let request = request.unwrap();
-            all.push(self.over_grpc(&grpc.path, &request, caller).await);
-            all.push(self.over_a_stream(&grpc.path, request, caller).await);
+            all.push(self.over_grpc(grpc.path, &request, caller).await);
+            all.push(self.over_a_stream(grpc.path, request, caller).await);
         }
         all
     }
@@ -340,9 +340,9 @@ fn forms(of: &str, part: &str) -> Vec<(Value, Needs)> {
         ("Effect", "settle") => {
             let ways = protocol::message("Settle").fields.iter();
             let ways = ways.flat_map(|way| {
-                let of_task = (json!({&way.name: &task}), WORK);
-                let of_record = (json!({&way.name: &record}), WRITE);
-                let can_be_of_record = ["extend", "release"].contains(&&*way.name);
+                let of_task = (json!({way.name: &task}), WORK);
+                let of_record = (json!({way.name: &record}), WRITE);
+                let can_be_of_record = ["extend", "release"].contains(&way.name);
                 [Some(of_task), can_be_of_record.then_some(of_record)]
             });
             ways.flatten().collect()
@@ -356,13 +356,13 @@ async fn each_part_of_a_write_needs_its_right() {
     let mut ways = Ways::new().await;
     let mut tried = 0;
     for (of, list) in [("Condition", "conditions"), ("Effect", "effects")] {
-        for part in &protocol::message(of).fields {
+        for part in protocol::message(of).fields {
             assert!(matches!(part.kind, Kind::Message(_)));
-            for (value, needs) in forms(of, &part.name) {
+            for (value, needs) in forms(of, part.name) {
                 // A write has to have an effect.
                 let mut write =
                     json!({"effects": [{"create": {"queue": "q", "task": {"id": "x"}}}]});
-                write[list] = json!([{&part.name: value}]);
+                write[list] = json!([{part.name: value}]);
                 let ask = Ask {
                     method: Method::POST,
                     path: "/v1/namespaces/n/records:write".into(),

@@ -1,23 +1,25 @@
-//! Generates the Rust code of the protocol from its `.proto` files. That code is committed, so only the check of it
-//! needs a compiler for protocols.
+//! Writes the code that follows from the `.proto` files. That code is committed, so only the check of it needs a
+//! compiler for protocols.
+
+mod schema;
+mod table;
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
+use heck::ToSnakeCase;
 use protox::prost::Message;
-use protox::prost_reflect::prost_types::method_options::IdempotencyLevel;
 use protox::prost_reflect::{DescriptorPool, MethodDescriptor};
 use tonic_prost_build::{Config, FileDescriptorSet};
 
-const HEADER: &str = "\
-//! Version 1 of the protocol. Generated from `proto/` by `cargo program --bin protogen`; a test compares them.
-";
+const ORIGIN: &str =
+    "Generated from the `.proto` files by `cargo program --bin protogen`; a test compares them.";
 
 /// Calls for which the client makes ids first. They are in `client.rs`.
 const BY_HAND: [&str; 4] = ["create", "create_batch", "claim", "write"];
 
 /// Generated files with what they hold.
-pub type Files = [(PathBuf, Vec<u8>); 2];
+pub type Files = Vec<(PathBuf, Vec<u8>)>;
 
 /// Generates all files.
 pub fn files() -> Result<Files, Box<dyn Error>> {
@@ -27,15 +29,15 @@ pub fn files() -> Result<Files, Box<dyn Error>> {
         .map(|entry| entry.map(|entry| entry.path()))
         .collect::<Result<Vec<_>, _>>()?;
     protos.sort();
-    let mut descriptors = protox::compile(protos, [api.join("proto")])?;
+    let descriptors = protox::compile(protos, [api.join("proto")])?;
     let pool = DescriptorPool::from_file_descriptor_set(descriptors.clone())?;
-    let code = code(&descriptors)? + &client(&pool);
-    strip(&mut descriptors);
-    let source = api.join("src");
-    Ok([
-        (source.join("v1.rs"), code.into_bytes()),
-        (source.join("v1.descriptors"), descriptors.encode_to_vec()),
-    ])
+    let rust = |code: String| format!("//! {ORIGIN}\n\n{code}").into_bytes();
+    let files = [
+        ("src/v1.rs", rust(code(&descriptors)? + &client(&pool))),
+        ("src/v1.descriptors", stripped(descriptors)),
+        ("../server/src/protocol/v1.rs", rust(table::code(&pool))),
+    ];
+    Ok(files.map(|(path, bytes)| (api.join(path), bytes)).into())
 }
 
 /// Returns the messages, the clients and the servers.
@@ -62,18 +64,15 @@ fn code(descriptors: &FileDescriptorSet) -> Result<String, Box<dyn Error>> {
         .codec_path("crate::codec::Bounded")
         .out_dir(out.path())
         .compile_fds_with_config(descriptors.clone(), config)?;
-    let written = std::fs::read_to_string(out.path().join("taskstore.v1.rs"))?;
-    Ok(format!("{HEADER}\n{written}"))
+    Ok(std::fs::read_to_string(out.path().join("taskstore.v1.rs"))?)
 }
 
 /// Returns what the client knows of each request, and its calls.
 fn client(pool: &DescriptorPool) -> String {
     let (mut traits, mut calls) = (String::new(), String::new());
-    for service in pool.services().filter(|service| service.name() != "Admin") {
-        for method in service.methods().filter(|it| !it.is_client_streaming()) {
-            traits += &traits_of(&method);
-            calls += &call(&method);
-        }
+    for method in schema::methods(pool) {
+        traits += &traits_of(&method);
+        calls += &call(&method);
     }
     format!("{traits}impl crate::TaskStoreClient {{\n{calls}}}\n")
 }
@@ -82,9 +81,6 @@ fn traits_of(method: &MethodDescriptor) -> String {
     let (input, output) = (method.input(), method.output());
     let (asked, answer) = (input.name(), output.name());
     let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
-    let options = method.method_descriptor_proto().options.as_ref();
-    let is_read = options
-        .is_some_and(|options| options.idempotency_level() == IdempotencyLevel::NoSideEffects);
     let has = |name| input.get_field_by_name(name).is_some();
     let waits = match has("wait_ms") {
         true => "    fn wait_ms(&mut self) -> Option<&mut u64> { Some(&mut self.wait_ms) }\n",
@@ -97,7 +93,7 @@ fn traits_of(method: &MethodDescriptor) -> String {
     const CHANGES: bool = {};
 {waits}}}
 ",
-        !is_read
+        !schema::is_read(method)
     );
     if has("page_token") {
         traits += &format!(
@@ -113,48 +109,29 @@ fn traits_of(method: &MethodDescriptor) -> String {
 
 fn call(method: &MethodDescriptor) -> String {
     let (input, output) = (method.input(), method.output());
-    let (asked, answer, about) = (input.name(), output.name(), comment(method));
-    let name = snake_case(asked.trim_end_matches("Request"));
+    let (asked, answer) = (input.name(), output.name());
+    let about = schema::about(method.parent_file(), method.path());
+    let name = asked.trim_end_matches("Request").to_snake_case();
     if BY_HAND.contains(&name.as_str()) {
         return String::new();
     }
     format!(
-        "{about}    pub async fn {name}(&self, request: {asked}) -> Result<{answer}, crate::CallError> {{
+        "    /// {about}
+    pub async fn {name}(&self, request: {asked}) -> Result<{answer}, crate::CallError> {{
         self.call(request).await
     }}
 "
     )
 }
 
-fn snake_case(name: &str) -> String {
-    let mut snake = String::new();
-    for letter in name.chars() {
-        if letter.is_uppercase() && !snake.is_empty() {
-            snake.push('_');
-        }
-        snake.push(letter.to_ascii_lowercase());
-    }
-    snake
-}
-
-/// Returns the comment above a method as one of Rust.
-fn comment(method: &MethodDescriptor) -> String {
-    let file = method.parent_file();
-    let info = &file.file_descriptor_proto().source_code_info;
-    let mut places = info.iter().flat_map(|info| &info.location);
-    let place = places.find(|place| place.path == method.path());
-    let lines = place.map_or("", |place| place.leading_comments()).lines();
-    lines.map(|line| format!("    ///{line}\n")).collect()
-}
-
-/// Keeps of the sources only the comments, which the OpenAPI document shows.
-fn strip(descriptors: &mut FileDescriptorSet) {
+/// Encodes the descriptors. Of their sources, only the comments are kept.
+fn stripped(mut descriptors: FileDescriptorSet) -> Vec<u8> {
     let files = descriptors.file.iter_mut();
     for info in files.filter_map(|file| file.source_code_info.as_mut()) {
-        info.location
-            .retain(|place| place.leading_comments.is_some());
-        info.location
-            .iter_mut()
-            .for_each(|place| place.span.clear());
+        info.location.retain_mut(|place| {
+            place.span.clear();
+            place.leading_comments.is_some() || place.trailing_comments.is_some()
+        });
     }
+    descriptors.encode_to_vec()
 }

@@ -59,7 +59,7 @@ pub fn read_raw(
         .iter()
         .any(|(name, _)| of.field(name).is_some_and(|of| of.number == field.number))
     {
-        return Err(Problem::field(&field.name, "is the body of the request"));
+        return Err(Problem::field(field.name, "is the body of the request"));
     }
     let mut out = read_parameters(of, named, query)?;
     field.put(Value::Bytes(body), &mut out);
@@ -184,7 +184,7 @@ impl<'de> Visitor<'de> for Object<'_> {
             }
             given.push(field);
         }
-        for field in &of.fields {
+        for field in of.fields {
             let is_given = given.iter().any(|before| std::ptr::eq(*before, field));
             if field.is_required && !is_given {
                 return Err(A::Error::custom(format!("missing field `{}`", field.name)));
@@ -198,7 +198,7 @@ impl<'de> Visitor<'de> for Object<'_> {
 }
 
 fn names_of(of: &Message) -> String {
-    let names: Vec<&str> = of.fields.iter().map(|field| field.name.as_str()).collect();
+    let names: Vec<&str> = of.fields.iter().map(|field| field.name).collect();
     format!("one of {}", names.join(", "))
 }
 

@@ -65,9 +65,9 @@ fn is_json(content_type: &str) -> bool {
 impl Serialize for Shown<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut object = serializer.serialize_map(None)?;
-        for field in &self.of.fields {
+        for field in self.of.fields {
             if field.is_list {
-                object.serialize_entry(&field.name, &Items { of: *self, field })?;
+                object.serialize_entry(field.name, &Items { of: *self, field })?;
                 continue;
             }
             let value = self.values(field).last();
@@ -90,7 +90,7 @@ impl Serialize for Shown<'_> {
                     value,
                     with_bytes,
                 };
-                object.serialize_entry(&field.name, &item)?;
+                object.serialize_entry(field.name, &item)?;
             }
         }
         object.end()

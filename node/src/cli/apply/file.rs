@@ -22,7 +22,7 @@ const NOT_IN_FILE: [&str; 5] = ["namespace", "name", "id", "not_before_ms", "par
 /// Returns the settings that a message has in a file.
 fn settings_of(message: &'static protocol::Message) -> Vec<Setting> {
     let settings = settings(message);
-    let in_file = settings.filter(|one| !NOT_IN_FILE.contains(&one.field.name.as_str()));
+    let in_file = settings.filter(|one| !NOT_IN_FILE.contains(&one.field.name));
     in_file.collect()
 }
 
@@ -161,10 +161,10 @@ impl<T, F: FnOnce(&str) -> Result<T, String>> Visitor<'_> for Text<F> {
 /// under which it stands as plain JSON.
 fn names(setting: Setting) -> impl Iterator<Item = (String, &'static str)> {
     let plain = match &setting.field.kind {
-        Kind::Bytes { plain } => Some((plain.clone(), plain.as_str())),
+        Kind::Bytes { plain } => Some((plain.to_string(), *plain)),
         _ => None,
     };
-    let usual = (setting.name(), setting.field.name.as_str());
+    let usual = (setting.name(), setting.field.name);
     [Some(usual), plain].into_iter().flatten()
 }
 

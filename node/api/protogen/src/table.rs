@@ -1,0 +1,101 @@
+//! Writes the table of messages and methods whose types stand in `server/src/protocol.rs`.
+
+use protox::prost_reflect::{
+    DescriptorPool, EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor,
+};
+
+use crate::schema::{self, about, is_of_choice, is_read, is_token};
+
+/// Fields that only gRPC has. The code of an item's error is one of gRPC.
+const NOT_IN_JSON: [&str; 1] = ["taskstore.v1.ItemError.code"];
+
+pub fn code(pool: &DescriptorPool) -> String {
+    let messages: String = schema::messages(pool).map(message).collect();
+    let methods: String = schema::methods(pool).map(method).collect();
+    format!(
+        "use super::{{Field, Kind, Message, Method, Names}};
+
+pub static MESSAGES: &[Message] = &[\n{messages}];
+
+pub static METHODS: &[Method] = &[\n{methods}];
+"
+    )
+}
+
+fn method(method: MethodDescriptor) -> String {
+    let (service, request) = (method.parent_service(), method.input());
+    format!(
+        "    Method {{ service: {:?}, path: \"/{}/{}\", request: {:?}, is_read: {}, about: {:?} }},\n",
+        service.name(),
+        service.full_name(),
+        method.name(),
+        request.name(),
+        is_read(&method),
+        about(method.parent_file(), method.path()),
+    )
+}
+
+fn message(message: MessageDescriptor) -> String {
+    let mut rows = String::new();
+    for own in message.fields() {
+        match own.kind() {
+            _ if NOT_IN_JSON.contains(&own.full_name()) => {}
+            Kind::Message(lease) if own.name() == "lease" && !is_of_choice(&own) => {
+                let within = Some(own.number());
+                rows.extend(lease.fields().map(|member| field(&member, within)));
+            }
+            _ => rows += &field(&own, None),
+        }
+    }
+    format!(
+        "    Message {{ name: {:?}, is_choice: {}, about: {:?}, fields: &[\n{rows}    ] }},\n",
+        message.name(),
+        !rows.is_empty() && message.fields().all(|field| is_of_choice(&field)),
+        about(message.parent_file(), message.path()),
+    )
+}
+
+fn field(field: &FieldDescriptor, within: Option<u32>) -> String {
+    format!(
+        "        Field {{ name: {:?}, camel_name: {:?}, number: {}, within: {within:?}, kind: Kind::{}, \
+         is_list: {}, is_optional: {}, is_required: {}, about: {:?} }},\n",
+        field.name(),
+        field.json_name(),
+        field.number(),
+        kind(field),
+        field.is_list(),
+        field.supports_presence(),
+        within.is_some() && is_token(field),
+        about(field.parent_file(), field.path()),
+    )
+}
+
+fn kind(field: &FieldDescriptor) -> String {
+    let (name, message) = (field.name(), field.parent_message());
+    let first_bytes = message.fields().find(|field| field.kind() == Kind::Bytes);
+    match field.kind() {
+        Kind::String => "Text".into(),
+        Kind::Bytes if first_bytes.as_ref() == Some(field) => "Bytes { plain: \"json\" }".into(),
+        Kind::Bytes => format!("Bytes {{ plain: \"{name}_json\" }}"),
+        Kind::Bool => "Flag".into(),
+        Kind::Uint32 => "Number { max: u32::MAX as u64 }".into(),
+        Kind::Uint64 if is_token(field) => "Token".into(),
+        Kind::Uint64 => "Number { max: u64::MAX }".into(),
+        Kind::Sint64 => "Signed".into(),
+        Kind::Enum(of) => format!("Name({})", names(&of)),
+        Kind::Message(inner) => {
+            let index = schema::messages(field.parent_pool()).position(|found| found == inner);
+            format!("Message({})", index.expect("a message that JSON has"))
+        }
+        other => panic!("{name} is of type {other:?}, which has no JSON form yet"),
+    }
+}
+
+fn names(of: &EnumDescriptor) -> String {
+    let first = of.default_value();
+    let of_enum = first.name().trim_end_matches("UNSPECIFIED");
+    let short = |name: &str| name.trim_start_matches(of_enum).to_owned();
+    let values = of.values().map(|one| (short(one.name()), one.number()));
+    let values: Vec<_> = values.collect();
+    format!("Names {{ of_enum: {of_enum:?}, values: &{values:?} }}")
+}
