@@ -2866,9 +2866,12 @@ pub struct PutRecordRequest {
     /// The whole rest of the path.
     #[prost(string, tag = "2")]
     pub key: ::prost::alloc::string::String,
+    /// At most 256 KiB.
     #[prost(bytes = "bytes", tag = "3")]
     pub value: ::prost::bytes::Bytes,
     /// Time after which the record is deleted; 0 means never.
+    ///
+    /// At most 3,650 days.
     #[prost(uint64, tag = "4")]
     pub ttl_ms: u64,
     /// The token of your lease on the record. While a record is leased, only its holder can change it.
@@ -2880,6 +2883,8 @@ pub struct PutRecordRequest {
     pub if_revision: ::core::option::Option<u64>,
     /// A request that is sent again with the same id within three minutes is done once, and gets the same answer.
     /// The header Idempotency-Key says the same.
+    ///
+    /// At most 128 bytes, no control characters.
     #[prost(string, tag = "7")]
     pub request_id: ::prost::alloc::string::String,
 }
@@ -2909,6 +2914,8 @@ pub struct DeleteRecordRequest {
     pub if_revision: ::core::option::Option<u64>,
     /// A request that is sent again with the same id within three minutes is done once, and gets the same answer.
     /// The header Idempotency-Key says the same.
+    ///
+    /// At most 128 bytes, no control characters.
     #[prost(string, tag = "5")]
     pub request_id: ::prost::alloc::string::String,
 }
@@ -2946,19 +2953,27 @@ pub struct AcquireRecordRequest {
     #[prost(string, tag = "2")]
     pub key: ::prost::alloc::string::String,
     /// A name for people. A process that is restarted under the same name does not hold the lease.
+    ///
+    /// At most 128 bytes, no control characters.
     #[prost(string, tag = "3")]
     pub holder: ::prost::alloc::string::String,
     /// 0 means 30,000.
+    ///
+    /// 0, or 100 to 86,400,000 ms.
     #[prost(uint64, tag = "4")]
     pub lease_ms: u64,
     /// Deletes the record when the lease ends. Otherwise its value stays for the next holder.
     #[prost(bool, tag = "5")]
     pub drop: bool,
-    /// How long the request waits until the record is free; at most 60,000.
+    /// How long the request waits until the record is free.
+    ///
+    /// At most 60,000 ms.
     #[prost(uint64, tag = "6")]
     pub wait_ms: u64,
     /// A request that is sent again with the same id within three minutes is done once, and gets the same answer.
     /// The header Idempotency-Key says the same.
+    ///
+    /// At most 128 bytes, no control characters.
     #[prost(string, tag = "7")]
     pub request_id: ::prost::alloc::string::String,
 }
@@ -3017,27 +3032,40 @@ pub struct NewTask {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
     /// Your word for the kind of work.
+    ///
+    /// At most 128 bytes, no control characters.
     #[prost(string, tag = "2")]
     pub kind: ::prost::alloc::string::String,
+    /// At most 1 MiB.
     #[prost(bytes = "bytes", tag = "3")]
     pub payload: ::prost::bytes::Bytes,
     /// The format of the payload, such as application/json.
+    ///
+    /// At most 128 bytes, no control characters.
     #[prost(string, tag = "4")]
     pub content_type: ::prost::alloc::string::String,
-    /// 0 to 9; tasks with priority 0 are claimed first.
+    /// Tasks with priority 0 are claimed first.
+    ///
+    /// At most 9.
     #[prost(uint32, tag = "5")]
     pub priority: u32,
     /// Unix time in milliseconds; 0 means now.
     #[prost(uint64, tag = "6")]
     pub not_before_ms: u64,
     /// 0 means the store's default (30 s).
+    ///
+    /// 0, or 100 to 86,400,000 ms.
     #[prost(uint64, tag = "7")]
     pub lease_ms: u64,
     /// 0 means the store's default (40, which last 28 hours).
+    ///
+    /// At most 1,000.
     #[prost(uint32, tag = "8")]
     pub attempts_max: u32,
     /// At most one task of the queue waits with this key. If there is one already, the answer names it, and this one
     /// is not created.
+    ///
+    /// At most 128 bytes, no control characters.
     #[prost(string, tag = "9")]
     pub unique_key: ::prost::alloc::string::String,
     /// A running task with the key counts, too.
@@ -3048,13 +3076,17 @@ pub struct NewTask {
     pub replace: bool,
     /// Tasks of one group, such as those of one customer. The groups of a queue take turns, and rules of the queue limit
     /// how many tasks of each run.
+    ///
+    /// At most 128 bytes, no control characters.
     #[prost(string, tag = "12")]
     pub group: ::prost::alloc::string::String,
     /// The id of a task that waits until this one is finished, and all others that name it. That task must be pending
     /// already, or stand before this one in the same call.
     #[prost(string, tag = "13")]
     pub parent: ::prost::alloc::string::String,
-    /// Up to eight texts by which tasks are listed, run again, cancelled and deleted, such as "customer=7".
+    /// Texts by which tasks are listed, run again, cancelled and deleted, such as "customer=7".
+    ///
+    /// At most 8 items. Each at most 128 bytes, no control characters.
     #[prost(string, repeated, tag = "14")]
     pub labels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The longest time that an attempt may take, however often its lease is extended; 0 means no limit. An attempt that
@@ -3241,6 +3273,7 @@ pub struct CreateBatchRequest {
     pub namespace: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub queue: ::prost::alloc::string::String,
+    /// 1 to 1,000 items.
     #[prost(message, repeated, tag = "3")]
     pub tasks: ::prost::alloc::vec::Vec<NewTask>,
 }
@@ -3319,26 +3352,40 @@ pub struct ClaimRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
     /// The queues are tried in order.
+    ///
+    /// 1 to 16 items.
     #[prost(string, repeated, tag = "2")]
     pub queues: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// 1 to 1,000; 0 means 1.
+    /// 0 means 1.
+    ///
+    /// At most 1,000.
     #[prost(uint32, tag = "3")]
     pub tasks_max: u32,
     /// Limit for the sum of the payloads; 0 means the server's limit. One task is given even if its payload is
     /// larger.
+    ///
+    /// At most 3 MiB.
     #[prost(uint64, tag = "4")]
     pub bytes_max: u64,
-    /// At most 60,000.
+    /// How long the request waits for a first task.
+    ///
+    /// At most 60,000 ms.
     #[prost(uint64, tag = "5")]
     pub wait_ms: u64,
     /// 0 means each task's own lease_ms.
+    ///
+    /// 0, or 100 to 86,400,000 ms.
     #[prost(uint64, tag = "6")]
     pub lease_ms: u64,
     /// A retry with the same claim_id gets the same tasks. Empty: the member makes one up, and a retry is a new
     /// claim.
+    ///
+    /// At most 64 bytes, no control characters.
     #[prost(string, tag = "7")]
     pub claim_id: ::prost::alloc::string::String,
     /// Your name for the worker, for people who look at its tasks.
+    ///
+    /// At most 64 bytes, no control characters.
     #[prost(string, tag = "8")]
     pub worker: ::prost::alloc::string::String,
 }
@@ -3416,9 +3463,13 @@ pub struct ExtendRequest {
     #[prost(message, optional, tag = "1")]
     pub lease: ::core::option::Option<Lease>,
     /// 0 means as long as the lease was given for.
+    ///
+    /// 0, or 100 to 86,400,000 ms.
     #[prost(uint64, tag = "2")]
     pub lease_ms: u64,
-    /// How far the worker is, in at most 4 KiB. Empty: what was said before stays.
+    /// How far the worker is. An empty text keeps the last report.
+    ///
+    /// At most 4 KiB.
     #[prost(string, tag = "3")]
     pub progress: ::prost::alloc::string::String,
 }
@@ -3451,7 +3502,9 @@ impl ::prost::Name for ExtendResponse {
 pub struct CompleteRequest {
     #[prost(message, optional, tag = "1")]
     pub lease: ::core::option::Option<Lease>,
-    /// What came of the task.
+    /// What came of the task. The store keeps results in memory.
+    ///
+    /// At most 64 KiB.
     #[prost(bytes = "bytes", tag = "2")]
     pub result: ::prost::bytes::Bytes,
 }
@@ -3473,6 +3526,8 @@ pub struct FailRequest {
     #[prost(string, tag = "2")]
     pub error: ::prost::alloc::string::String,
     /// When set, replaces the back-off before the next attempt.
+    ///
+    /// At most 3,650 days.
     #[prost(uint64, optional, tag = "3")]
     pub retry_after_ms: ::core::option::Option<u64>,
     /// Discards the task: no further attempt is made.
@@ -3493,7 +3548,9 @@ impl ::prost::Name for FailRequest {
 pub struct ReleaseRequest {
     #[prost(message, optional, tag = "1")]
     pub lease: ::core::option::Option<Lease>,
-    /// The task waits so long before it is available again. That counts as no attempt, either.
+    /// Time until the task is available again. A delay counts as no attempt, either.
+    ///
+    /// At most 3,650 days.
     #[prost(uint64, tag = "2")]
     pub delay_ms: u64,
 }
@@ -3557,6 +3614,7 @@ impl ::prost::Name for Settle {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SettleBatchRequest {
+    /// 1 to 1,000 items.
     #[prost(message, repeated, tag = "1")]
     pub settles: ::prost::alloc::vec::Vec<Settle>,
 }
@@ -3673,6 +3731,8 @@ pub struct Filter {
     #[prost(enumeration = "TaskState", repeated, tag = "2")]
     pub states: ::prost::alloc::vec::Vec<i32>,
     /// Tasks of this kind.
+    ///
+    /// At most 128 bytes, no control characters.
     #[prost(string, tag = "3")]
     pub kind: ::prost::alloc::string::String,
     /// Unix time in milliseconds: finished at this time or later.
@@ -3682,6 +3742,8 @@ pub struct Filter {
     #[prost(uint64, tag = "5")]
     pub finished_before_ms: u64,
     /// Tasks that have all these labels.
+    ///
+    /// At most 8 items. Each at most 128 bytes, no control characters.
     #[prost(string, repeated, tag = "6")]
     pub labels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -3700,7 +3762,7 @@ impl ::prost::Name for Filter {
 pub struct ActRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// At most 1,000.
+    /// At most 1,000 items.
     #[prost(string, repeated, tag = "2")]
     pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "3")]
@@ -3778,7 +3840,9 @@ pub struct GetRequest {
     /// the leader answers with the newest state.
     #[prost(uint64, optional, tag = "4")]
     pub min_revision: ::core::option::Option<u64>,
-    /// How long the request waits until the task is finished; at most 60,000.
+    /// How long the request waits until the task is finished.
+    ///
+    /// At most 60,000 ms.
     #[prost(uint64, tag = "5")]
     pub wait_ms: u64,
 }
@@ -3801,7 +3865,9 @@ pub struct ListRequest {
     /// Empty means every state.
     #[prost(enumeration = "TaskState", repeated, tag = "3")]
     pub states: ::prost::alloc::vec::Vec<i32>,
-    /// 1 to 1,000; 0 means 100.
+    /// 0 means 100.
+    ///
+    /// At most 1,000.
     #[prost(uint32, tag = "4")]
     pub page_size: u32,
     /// The next_page_token of the last page.
@@ -3814,6 +3880,8 @@ pub struct ListRequest {
     #[prost(uint64, optional, tag = "7")]
     pub min_revision: ::core::option::Option<u64>,
     /// Tasks that have all these labels.
+    ///
+    /// At most 8 items. Each at most 128 bytes, no control characters.
     #[prost(string, repeated, tag = "8")]
     pub labels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -3919,9 +3987,13 @@ pub struct ListQueuesRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
     /// The beginning of the queues' names. Empty means every queue.
+    ///
+    /// At most 63 bytes, no control characters.
     #[prost(string, tag = "2")]
     pub prefix: ::prost::alloc::string::String,
-    /// 1 to 1,000; 0 means 100.
+    /// 0 means 100.
+    ///
+    /// At most 1,000.
     #[prost(uint32, tag = "3")]
     pub page_size: u32,
     #[prost(string, tag = "4")]
@@ -4126,7 +4198,7 @@ impl TaskState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum View {
-    /// the same as VIEW_BASIC
+    /// The same as VIEW_BASIC.
     Unspecified = 0,
     Basic = 1,
     /// Includes the payload and result bytes.
@@ -5676,17 +5748,25 @@ pub mod tasks_server {
 /// 0 means the default, which is no limit where nothing else is said.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct QueueRules {
-    /// Attempts of tasks that name none; at most 1,000. The default is 40. Holds for tasks that are created from now on.
+    /// Attempts of tasks that name none. The default is 40. Holds for tasks that are created from now on.
+    ///
+    /// At most 1,000.
     #[prost(uint32, tag = "1")]
     pub attempts_max: u32,
-    /// How many leases of a task may run out before it is discarded; at most 1,000. The default is 5, or the attempts of
+    /// How many leases of a task may run out before it is discarded. The default is 5, or the attempts of
     /// the task if it has more.
+    ///
+    /// At most 1,000.
     #[prost(uint32, tag = "2")]
     pub crashes_max: u32,
     /// The wait after a first failure, which doubles with each further one. The default is a second.
+    ///
+    /// At most 3,650 days.
     #[prost(uint64, tag = "3")]
     pub retry_ms_first: u64,
     /// The longest such wait. The default is an hour.
+    ///
+    /// At most 3,650 days.
     #[prost(uint64, tag = "4")]
     pub retry_ms_max: u64,
     /// Tasks that run at a time.
@@ -5695,17 +5775,25 @@ pub struct QueueRules {
     /// Tasks of one group that run at a time.
     #[prost(uint32, tag = "6")]
     pub group_running_max: u32,
-    /// Tasks that start within a period; at most 1,000,000.
+    /// Tasks that start within a period.
+    ///
+    /// At most 1,000,000.
     #[prost(uint32, tag = "7")]
     pub starts_max: u32,
-    /// The length of this period; at most a day. The default is a second.
+    /// The length of this period. The default is a second.
+    ///
+    /// At most 1 day.
     #[prost(uint64, tag = "8")]
     pub starts_per_ms: u64,
-    /// How long completed tasks are kept; at most 90 days. The default is a day. A store that is nearly full keeps them for
+    /// How long completed tasks are kept. The default is a day. A store that is nearly full keeps them for
     /// less.
+    ///
+    /// At most 90 days.
     #[prost(uint64, tag = "9")]
     pub keep_ms: u64,
-    /// How many completed tasks are kept for longer than a minute; at most 1,000,000, which is the default.
+    /// How many completed tasks are kept for longer than a minute. The default is the most.
+    ///
+    /// At most 1,000,000.
     #[prost(uint64, tag = "10")]
     pub keep_tasks: u64,
     /// The tasks of a group run one by one, in the order of their creation. One that has failed keeps its place, and those
@@ -6416,7 +6504,6 @@ pub struct Record {
     /// 1 to 512 bytes of UTF-8 without control characters. Keys that start with $ belong to the store.
     #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
-    /// At most 256 KiB.
     #[prost(bytes = "bytes", tag = "2")]
     pub value: ::prost::bytes::Bytes,
     /// Grows with every change of the record, but for the extension of its lease.
@@ -6450,7 +6537,7 @@ impl ::prost::Name for Record {
 pub struct GetRecordsRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// 1 to 1,000.
+    /// 1 to 1,000 items.
     #[prost(string, repeated, tag = "2")]
     pub keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// When set, the member that is asked answers by itself, as soon as it has applied this revision. Otherwise
@@ -6492,12 +6579,16 @@ pub struct ListRecordsRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
     /// Empty means all records of the namespace.
+    ///
+    /// At most 512 bytes, no control characters.
     #[prost(string, tag = "2")]
     pub prefix: ::prost::alloc::string::String,
     /// Starts with the last key.
     #[prost(bool, tag = "3")]
     pub descending: bool,
-    /// 1 to 1,000; 0 means 100. A page of large values may have fewer records.
+    /// 0 means 100. A page of large values may have fewer records.
+    ///
+    /// At most 1,000.
     #[prost(uint32, tag = "4")]
     pub page_size: u32,
     #[prost(string, tag = "5")]
@@ -6545,6 +6636,8 @@ pub struct WriteRequest {
     pub namespace: ::prost::alloc::string::String,
     /// A write that is sent again with the same id within three minutes is done once, and gets the same answer.
     /// Empty: the first member that receives the write makes an id, and sending it again is a new write.
+    ///
+    /// At most 128 bytes, no control characters.
     #[prost(string, tag = "2")]
     pub request_id: ::prost::alloc::string::String,
     /// All must hold before anything is done.
@@ -6553,7 +6646,9 @@ pub struct WriteRequest {
     /// 1,000 conditions and effects at most. No two effects may change the same record or task.
     #[prost(message, repeated, tag = "4")]
     pub effects: ::prost::alloc::vec::Vec<Effect>,
-    /// How long the write waits until it can be done; at most 60,000. 0 answers at once.
+    /// How long the write waits until it can be done. 0 answers at once.
+    ///
+    /// At most 60,000 ms.
     #[prost(uint64, tag = "5")]
     pub wait_ms: u64,
 }
@@ -6646,14 +6741,17 @@ impl ::prost::Name for Effect {
         "/taskstore.v1.Effect".into()
     }
 }
-/// Sets the value of a record.
+/// Sets the value of a record. The store keeps values in memory.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Put {
     #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
+    /// At most 256 KiB.
     #[prost(bytes = "bytes", tag = "2")]
     pub value: ::prost::bytes::Bytes,
     /// Time after which the record is deleted; 0 means never.
+    ///
+    /// At most 3,650 days.
     #[prost(uint64, tag = "3")]
     pub ttl_ms: u64,
 }
@@ -6695,6 +6793,8 @@ pub struct Add {
     #[prost(sint64, optional, tag = "3")]
     pub max: ::core::option::Option<i64>,
     /// Time after which the record is deleted, counted from the first add; 0 means never.
+    ///
+    /// At most 3,650 days.
     #[prost(uint64, tag = "4")]
     pub ttl_ms: u64,
 }
@@ -6714,9 +6814,13 @@ pub struct Acquire {
     #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
     /// A name for people. A process that is restarted under the same name does not hold the lease.
+    ///
+    /// At most 128 bytes, no control characters.
     #[prost(string, tag = "2")]
     pub holder: ::prost::alloc::string::String,
     /// 0 means 30,000.
+    ///
+    /// 0, or 100 to 86,400,000 ms.
     #[prost(uint64, tag = "3")]
     pub lease_ms: u64,
     /// Deletes the record when the lease ends. Otherwise its value stays for the next holder.
@@ -6783,12 +6887,16 @@ pub struct ChangesRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
     /// Empty means all records of the namespace.
+    ///
+    /// At most 512 bytes, no control characters.
     #[prost(string, tag = "2")]
     pub prefix: ::prost::alloc::string::String,
     /// The revision of the last answer, or of the first page of a list.
     #[prost(uint64, tag = "3")]
     pub after_revision: u64,
-    /// How long the request waits for a first change; at most 60,000.
+    /// How long the request waits for a first change.
+    ///
+    /// At most 60,000 ms.
     #[prost(uint64, tag = "4")]
     pub wait_ms: u64,
     /// The last_key of the last answer.
@@ -7443,7 +7551,7 @@ pub struct SetScheduleRequest {
     /// The IANA name of the time zone in which cron is read, such as Europe/Berlin. Empty means UTC.
     #[prost(string, tag = "5")]
     pub time_zone: ::prost::alloc::string::String,
-    /// Time between two ticks; at least 1,000. The first comes so long after the schedule was set.
+    /// Time between two ticks; at least 1,000. The first tick comes this time after the schedule was set.
     #[prost(uint64, tag = "6")]
     pub every_ms: u64,
     /// What each tick creates, without id, not_before_ms and parent. The payload has at most 65,536 bytes. With a
@@ -7521,7 +7629,9 @@ impl ::prost::Name for RunScheduleRequest {
 pub struct ListSchedulesRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// 1 to 1,000; 0 means 100.
+    /// 0 means 100.
+    ///
+    /// At most 1,000.
     #[prost(uint32, tag = "2")]
     pub page_size: u32,
     #[prost(string, tag = "3")]
@@ -8437,4 +8547,70 @@ impl crate::TaskStoreClient {
     pub async fn list_schedules(&self, request: ListSchedulesRequest) -> Result<ListSchedulesResponse, crate::CallError> {
         self.call(request).await
     }
+}
+/// The bounds of fields, by message and field.
+pub mod bounds {
+    pub const PUT_RECORD_VALUE_BYTES_MAX: usize = 262144;
+    pub const PUT_RECORD_TTL_MS_MAX: u64 = 315360000000;
+    pub const PUT_RECORD_REQUEST_ID_BYTES_MAX: usize = 128;
+    pub const DELETE_RECORD_REQUEST_ID_BYTES_MAX: usize = 128;
+    pub const ACQUIRE_RECORD_HOLDER_BYTES_MAX: usize = 128;
+    pub const ACQUIRE_RECORD_LEASE_MS_MAX: u64 = 86400000;
+    pub const ACQUIRE_RECORD_WAIT_MS_MAX: u64 = 60000;
+    pub const ACQUIRE_RECORD_REQUEST_ID_BYTES_MAX: usize = 128;
+    pub const NEW_TASK_KIND_BYTES_MAX: usize = 128;
+    pub const NEW_TASK_PAYLOAD_BYTES_MAX: usize = 1048576;
+    pub const NEW_TASK_CONTENT_TYPE_BYTES_MAX: usize = 128;
+    pub const NEW_TASK_PRIORITY_MAX: u64 = 9;
+    pub const NEW_TASK_LEASE_MS_MAX: u64 = 86400000;
+    pub const NEW_TASK_ATTEMPTS_MAX: u64 = 1000;
+    pub const NEW_TASK_UNIQUE_KEY_BYTES_MAX: usize = 128;
+    pub const NEW_TASK_GROUP_BYTES_MAX: usize = 128;
+    pub const NEW_TASK_LABELS_MAX: usize = 8;
+    pub const NEW_TASK_LABELS_BYTES_MAX: usize = 128;
+    pub const CREATE_BATCH_TASKS_MAX: usize = 1000;
+    pub const CLAIM_QUEUES_MAX: usize = 16;
+    pub const CLAIM_TASKS_MAX: u64 = 1000;
+    pub const CLAIM_BYTES_MAX: u64 = 3145728;
+    pub const CLAIM_WAIT_MS_MAX: u64 = 60000;
+    pub const CLAIM_LEASE_MS_MAX: u64 = 86400000;
+    pub const CLAIM_CLAIM_ID_BYTES_MAX: usize = 64;
+    pub const CLAIM_WORKER_BYTES_MAX: usize = 64;
+    pub const EXTEND_LEASE_MS_MAX: u64 = 86400000;
+    pub const EXTEND_PROGRESS_BYTES_MAX: usize = 4096;
+    pub const COMPLETE_RESULT_BYTES_MAX: usize = 65536;
+    pub const FAIL_RETRY_AFTER_MS_MAX: u64 = 315360000000;
+    pub const RELEASE_DELAY_MS_MAX: u64 = 315360000000;
+    pub const SETTLE_BATCH_SETTLES_MAX: usize = 1000;
+    pub const FILTER_KIND_BYTES_MAX: usize = 128;
+    pub const FILTER_LABELS_MAX: usize = 8;
+    pub const FILTER_LABELS_BYTES_MAX: usize = 128;
+    pub const ACT_IDS_MAX: usize = 1000;
+    pub const GET_WAIT_MS_MAX: u64 = 60000;
+    pub const LIST_PAGE_SIZE_MAX: u64 = 1000;
+    pub const LIST_LABELS_MAX: usize = 8;
+    pub const LIST_LABELS_BYTES_MAX: usize = 128;
+    pub const LIST_QUEUES_PREFIX_BYTES_MAX: usize = 63;
+    pub const LIST_QUEUES_PAGE_SIZE_MAX: u64 = 1000;
+    pub const QUEUE_RULES_ATTEMPTS_MAX: u64 = 1000;
+    pub const QUEUE_RULES_CRASHES_MAX: u64 = 1000;
+    pub const QUEUE_RULES_RETRY_MS_FIRST_MAX: u64 = 315360000000;
+    pub const QUEUE_RULES_RETRY_MS_MAX: u64 = 315360000000;
+    pub const QUEUE_RULES_STARTS_MAX: u64 = 1000000;
+    pub const QUEUE_RULES_STARTS_PER_MS_MAX: u64 = 86400000;
+    pub const QUEUE_RULES_KEEP_MS_MAX: u64 = 7776000000;
+    pub const QUEUE_RULES_KEEP_TASKS_MAX: u64 = 1000000;
+    pub const GET_RECORDS_KEYS_MAX: usize = 1000;
+    pub const LIST_RECORDS_PREFIX_BYTES_MAX: usize = 512;
+    pub const LIST_RECORDS_PAGE_SIZE_MAX: u64 = 1000;
+    pub const WRITE_REQUEST_ID_BYTES_MAX: usize = 128;
+    pub const WRITE_WAIT_MS_MAX: u64 = 60000;
+    pub const PUT_VALUE_BYTES_MAX: usize = 262144;
+    pub const PUT_TTL_MS_MAX: u64 = 315360000000;
+    pub const ADD_TTL_MS_MAX: u64 = 315360000000;
+    pub const ACQUIRE_HOLDER_BYTES_MAX: usize = 128;
+    pub const ACQUIRE_LEASE_MS_MAX: u64 = 86400000;
+    pub const CHANGES_PREFIX_BYTES_MAX: usize = 512;
+    pub const CHANGES_WAIT_MS_MAX: u64 = 60000;
+    pub const LIST_SCHEDULES_PAGE_SIZE_MAX: u64 = 1000;
 }

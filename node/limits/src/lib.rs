@@ -1,27 +1,22 @@
 //! All limits of a member. An error that is caused by a limit names it.
 
+/// The bounds of single fields stand in the `.proto` files.
+pub use taskstore_api::v1::bounds::*;
+
 /// Largest payload of one task, in bytes.
-pub const PAYLOAD_BYTES_MAX: usize = 1 << 20;
-/// Largest result of one task, in bytes. Results stay in memory while a finished row is kept.
-pub const RESULT_BYTES_MAX: usize = 64 << 10;
+pub const PAYLOAD_BYTES_MAX: usize = NEW_TASK_PAYLOAD_BYTES_MAX;
 /// Longest error text kept for a failed attempt, in bytes.
 pub use taskstore_api::ERROR_BYTES_MAX;
 /// Longest task id, in bytes.
 pub const TASK_ID_BYTES_MAX: usize = 128;
-/// Longest namespace or queue, in characters.
-pub const NAME_CHARS_MAX: usize = 63;
-/// Longest key of a record, and largest value of one, in bytes. Records stay in memory.
-pub const KEY_BYTES_MAX: usize = 512;
-pub const VALUE_BYTES_MAX: usize = 256 << 10;
+/// Longest namespace or queue, in characters. A prefix may be a whole name.
+pub const NAME_CHARS_MAX: usize = LIST_QUEUES_PREFIX_BYTES_MAX;
+/// Longest key of a record, in bytes. A prefix may be a whole key.
+pub const KEY_BYTES_MAX: usize = LIST_RECORDS_PREFIX_BYTES_MAX;
 /// Conditions and effects of one write, taken together, and its bytes. The records that an answer carries are
 /// bound by the same.
 pub const WRITE_PARTS_MAX: usize = 1_000;
 pub const WRITE_BYTES_MAX: usize = 3 << 20;
-/// Longest id of a write's request, and longest name of a lease's holder, in bytes.
-pub const REQUEST_ID_BYTES_MAX: usize = 128;
-pub const HOLDER_BYTES_MAX: usize = 128;
-/// Longest TTL of a record, in milliseconds (ten years).
-pub const TTL_MS_MAX: u64 = NOT_BEFORE_AHEAD_MS_MAX;
 /// Records of one store, and the bytes of their keys and values.
 pub const RECORDS_MAX: u64 = 2_000_000;
 pub const RECORDS_BYTES_MAX: u64 = 256 << 20;
@@ -29,8 +24,8 @@ pub const RECORDS_BYTES_MAX: u64 = 256 << 20;
 pub const MARKS_MAX: usize = 1_000_000;
 pub const MARKS_BYTES_MAX: u64 = 64 << 20;
 pub const MARK_BYTES_BESIDE: u64 = 200;
-/// How long a write is remembered, in milliseconds, and the memory that remembered writes take. Each takes so many
-/// bytes beside what it answers.
+/// How long a write is remembered, in milliseconds, and the memory that remembered writes take. `WRITE_ROW_BYTES` is
+/// the size of one without its answer.
 pub const WRITE_REMEMBERED_MS: u64 = 180_000;
 pub const WRITES_BYTES_MAX: u64 = 256 << 20;
 pub const WRITE_ROW_BYTES: u64 = 104;
@@ -47,28 +42,20 @@ pub const SCHEDULE_EVERY_MS_MIN: u64 = 1_000;
 pub const SCHEDULE_RETRY_MS: u64 = 10_000;
 /// Namespaces of one store.
 pub const NAMESPACES_MAX: usize = 100_000;
-/// Longest claim id or worker name, in bytes.
-pub const CLAIM_ID_BYTES_MAX: usize = 64;
-/// Longest kind or content type, in bytes.
-pub const KIND_BYTES_MAX: usize = 128;
 /// How deep plain JSON may be nested in a request or an answer. A whole answer stays below the 64 levels that
 /// some clients read.
 pub const JSON_DEPTH_MAX: usize = 50;
 /// Items in one batch of creates or settles, and tasks in one claim.
-pub const BATCH_ITEMS_MAX: usize = 1_000;
+pub const BATCH_ITEMS_MAX: usize = CREATE_BATCH_TASKS_MAX;
 /// Payload bytes of one batch of creates. One Raft entry (4 MiB) must hold the batch.
 pub const BATCH_BYTES_MAX: usize = 3 << 20;
-/// Payload bytes that one claim may carry.
-pub const CLAIM_BYTES_MAX: usize = 3 << 20;
 /// Bytes of one answer with tasks, for a claim or a page. One task is always returned, whatever its size.
 /// gRPC clients accept 4 MiB by default.
 pub const ANSWER_BYTES_MAX: usize = (4 << 20) - (64 << 10);
 /// Largest size of a task in an answer, in bytes, without its kind, content type, error, payload and result.
 pub const ANSWER_ROW_BYTES: usize = 512;
-/// Queues that one claim may name.
-pub const CLAIM_QUEUES_MAX: usize = 16;
 /// Longest wait of a request, in milliseconds.
-pub const WAIT_MS_MAX: u64 = 60_000;
+pub const WAIT_MS_MAX: u64 = CLAIM_WAIT_MS_MAX;
 /// Longest duration of a call, in milliseconds, not counting its wait.
 pub const CALL_MS_MAX: u64 = 10_000;
 /// Longest time that a member goes on serving after the order to stop, in milliseconds.
@@ -79,30 +66,25 @@ pub const REQUEST_HEADER_BYTES_MAX: usize = 16 << 10;
 pub const CONNECTION_REQUESTS_MAX: u32 = 1_024;
 /// Connections of the health port.
 pub const HEALTH_CONNECTIONS_MAX: usize = 64;
-/// Shortest and longest lease, in milliseconds (a day).
-pub const LEASE_MS_MIN: u64 = 100;
-pub const LEASE_MS_MAX: u64 = 24 * 3600 * 1000;
 /// Lease of a task that names none, in milliseconds.
 pub const LEASE_MS_DEFAULT: u64 = 30_000;
 /// Attempts of a task that names none: with the usual back-off they last 28 hours.
 pub const ATTEMPTS_DEFAULT: u32 = 40;
-/// The same at feature level 1.
+/// Attempts of such a task at feature level 1.
 pub const ATTEMPTS_DEFAULT_FIRST: u32 = 10;
 /// The most attempts that a task may name.
-pub const ATTEMPTS_MAX: u32 = 1_000;
+pub const ATTEMPTS_MAX: u32 = NEW_TASK_ATTEMPTS_MAX as u32;
 /// Leases that may run out before a task is discarded. A task with more attempts has as many leases.
 pub const ABANDONMENTS_MAX: u32 = 5;
-/// Highest priority number (0 runs first).
-pub const PRIORITY_MAX: u8 = 9;
 /// Farthest `not_before`, in milliseconds from now (ten years).
-pub const NOT_BEFORE_AHEAD_MS_MAX: u64 = 10 * 365 * 24 * 3600 * 1000;
+pub const NOT_BEFORE_AHEAD_MS_MAX: u64 = RELEASE_DELAY_MS_MAX;
 /// Tasks in one page of a list, and the page size of a list that names none.
-pub const PAGE_SIZE_MAX: usize = 1_000;
+pub const PAGE_SIZE_MAX: usize = LIST_PAGE_SIZE_MAX as usize;
 pub const PAGE_SIZE_DEFAULT: usize = 100;
 /// Age at which a finished row may be deleted, in milliseconds, and the finished rows that a queue keeps at
 /// most.
 pub const FINISHED_AGE_MS_MAX: u64 = 24 * 3600 * 1000;
-pub const FINISHED_ROWS_MAX: u64 = 1_000_000;
+pub const FINISHED_ROWS_MAX: u64 = QUEUE_RULES_KEEP_TASKS_MAX;
 /// Age at which a discarded task is deleted with its payload, in milliseconds (two weeks). Until then it can be
 /// run again.
 pub const DISCARDED_AGE_MS_MAX: u64 = 14 * 24 * 3600 * 1000;
@@ -112,11 +94,6 @@ pub const FINISHED_AGE_MS_MIN: u64 = 60_000;
 /// Age at which a create with a caller's UUIDv7 is refused, in milliseconds. The finished row of that id may
 /// be deleted by then, so a retry could run the task twice.
 pub const ID_AGE_MS_MAX: u64 = 24 * 3600 * 1000;
-/// Longest time for which a queue may keep finished tasks, in milliseconds (90 days).
-pub const KEEP_MS_MAX: u64 = 90 * 24 * 3600 * 1000;
-/// Tasks that the rules of a queue may let start within a time, and the longest such time, in milliseconds (a day).
-pub const STARTS_MAX: u64 = 1_000_000;
-pub const STARTS_PER_MS_MAX: u64 = 24 * 3600 * 1000;
 /// Queues of one store, all namespaces together.
 pub const QUEUES_MAX: usize = 100_000;
 /// Queues that have metrics and charts of their own. Each has eleven series.
@@ -132,12 +109,10 @@ pub const RESULTS_BYTES_MAX: u64 = 256 << 20;
 /// Bytes of error text that a task keeps while it waits for a retry, once half of `RESULTS_BYTES_MAX` is
 /// used. Such tasks cannot be deleted, and with this size `TASK_ROWS_MAX` of them fit.
 pub const ERROR_BYTES_CROWDED: usize = 32;
-/// The same for a task that is discarded: it stays for long, and people read why.
+/// Bytes of error text that a discarded task keeps then. Such a task stays for long, and people read why.
 pub const ERROR_BYTES_DISCARDED_CROWDED: usize = 256;
-/// Bytes of the labels and the trace of one task, and of its progress.
+/// Bytes of the labels and the trace of one task.
 pub const DETAILS_BYTES_MAX: usize = 4 << 10;
-pub const PROGRESS_BYTES_MAX: usize = 4 << 10;
-pub const LABELS_MAX: usize = 8;
 /// The memory of all labels, limits of time, traces and progress in a store, and that of one task without its texts.
 pub const ALL_DETAILS_BYTES_MAX: u64 = 256 << 20;
 pub const DETAILS_BYTES_BESIDE: u64 = 128;
@@ -147,7 +122,7 @@ pub const LABEL_BYTES_BESIDE: usize = 16;
 pub const ERRORS_MAX: usize = 5;
 pub const EARLIER_ERROR_BYTES_MAX: usize = 1 << 10;
 /// The memory that these times and earlier texts take in a store, beside `RESULTS_BYTES_MAX`. Those of the oldest
-/// tasks give way to new ones. Each error takes about so many bytes beside its text.
+/// tasks give way to new ones. `ERROR_BYTES_BESIDE` is about the size of one error without its text.
 pub const ERRORS_BYTES_MAX: u64 = 64 << 20;
 pub const ERROR_BYTES_BESIDE: u64 = 112;
 /// Rows one page of a list may look at; a page that finds few matches ends early with a token.

@@ -1,6 +1,6 @@
-//! Converts wire messages to requests of the service. Every field is checked here, once, for both protocols.
-//! Ids that the caller left out are created here, before anything is forwarded, so that a retry uses the same
-//! ids.
+//! Converts wire messages to requests of the service. Their bounds are checked already; names, ids and the rules between
+//! fields are checked here, once for both protocols. Ids that the caller left out are created here, before anything is
+//! forwarded, so that a retry uses the same ids.
 
 use taskstore_api::v1;
 use uuid::Uuid;
@@ -18,7 +18,7 @@ use state::id::{Name, Token};
 use state::record::command::Held;
 use state::task::failure;
 use state::task::queues::{QueueFilter, QueuePlace};
-use state::validate::{Fields, REQUEST, each, shortened};
+use state::validate::{Bounded, Fields, REQUEST, each, shortened};
 
 pub type Checked<T> = Result<T, Problem>;
 
@@ -34,13 +34,8 @@ pub fn read(read: Request, min_revision: Option<u64>, wait_ms: u64) -> Request {
     })
 }
 
-pub fn wait_ms(wait_ms: u64) -> Checked<u64> {
-    Ok(REQUEST.at_most("wait_ms", wait_ms, WAIT_MS_MAX)?)
-}
-
-pub fn page_size(asked: u32) -> Checked<u32> {
-    let size = REQUEST.at_most("page_size", asked, PAGE_SIZE_MAX as u64)?;
-    Ok(or_default(size, PAGE_SIZE_DEFAULT as u32))
+pub fn page_size(asked: u32) -> u32 {
+    or_default(asked, PAGE_SIZE_DEFAULT as u32)
 }
 
 /// The moment at which a request arrived.
@@ -77,27 +72,21 @@ fn or_default<T: Default + PartialEq>(value: T, default: T) -> T {
 
 pub fn claim(request: v1::ClaimRequest) -> Checked<Request> {
     let namespace = REQUEST.name("namespace", &request.namespace)?;
-    REQUEST.items("queues", request.queues.len(), CLAIM_QUEUES_MAX)?;
-    let queues = each("queues", &request.queues, |at, queue| at.name("", queue))?;
-    let tasks_max = REQUEST.at_most("tasks_max", request.tasks_max, BATCH_ITEMS_MAX as u64)?;
-    let bytes_max = REQUEST.at_most("bytes_max", request.bytes_max, CLAIM_BYTES_MAX as u64)?;
-    let claim_id = REQUEST.text("claim_id", request.claim_id, CLAIM_ID_BYTES_MAX)?;
     let claim = Claim {
         namespace,
-        queues,
-        tasks_max: or_default(tasks_max, 1),
-        bytes_max: or_default(bytes_max, CLAIM_BYTES_MAX as u64),
-        lease_ms: REQUEST.lease_ms(request.lease_ms)?,
-        claim_id: or_minted(claim_id),
-        worker: REQUEST.text("worker", request.worker, CLAIM_ID_BYTES_MAX)?,
+        queues: each("queues", &request.queues, |at, queue| at.name("", queue))?,
+        tasks_max: or_default(request.tasks_max, 1),
+        bytes_max: or_default(request.bytes_max, CLAIM_BYTES_MAX),
+        lease_ms: request.lease_ms,
+        claim_id: or_minted(request.claim_id),
+        worker: request.worker,
     };
-    let wait_ms = wait_ms(request.wait_ms)?;
+    let wait_ms = request.wait_ms;
     Ok(Request::Claim { claim, wait_ms })
 }
 
 pub fn extend(at: Fields, request: v1::ExtendRequest) -> Checked<Command> {
-    at.fits("progress", request.progress.len(), PROGRESS_BYTES_MAX)?;
-    let lease_ms = at.lease_ms(request.lease_ms)?;
+    let lease_ms = request.lease_ms;
     match records::held(at, request.lease)? {
         (namespace, Held::Task { id, token }) => {
             let lease = Lease {
@@ -115,11 +104,11 @@ pub fn extend(at: Fields, request: v1::ExtendRequest) -> Checked<Command> {
             let bound = "must be empty for the lease of a record";
             Err(at.invalid("progress", bound).into())
         }
-        (namespace, held) => records::extend(namespace, held, lease_ms),
+        (namespace, held) => Ok(records::extend(namespace, held, lease_ms)),
     }
 }
 
-/// Returns the request for a single change of a lease. Those that members have always had are sent as ever.
+/// Returns the request for a single change of a lease. Only a change of a record needs the newer form.
 pub fn one_change(command: Command) -> Request {
     match command {
         Command::Write(_) => Request::WriteEach(vec![command]),
@@ -143,7 +132,7 @@ pub fn settle(at: Fields, settle: v1::Settle) -> Checked<Settle> {
 
 pub fn complete(at: Fields, request: v1::CompleteRequest) -> Checked<Settle> {
     let lease = lease(at, request.lease)?;
-    let result = at.bytes("result", request.result, RESULT_BYTES_MAX)?;
+    let result = request.result;
     Ok(Settle {
         lease,
         action: SettleAction::Complete { result },
@@ -152,23 +141,19 @@ pub fn complete(at: Fields, request: v1::CompleteRequest) -> Checked<Settle> {
 
 pub fn fail(at: Fields, request: v1::FailRequest) -> Checked<Settle> {
     let lease = lease(at, request.lease)?;
-    let retry_after_ms = request.retry_after_ms;
-    let asked_ms = retry_after_ms.unwrap_or_default();
-    at.at_most("retry_after_ms", asked_ms, NOT_BEFORE_AHEAD_MS_MAX)?;
     let error = request.error.trim_start_matches(failure::MARK);
     let action = SettleAction::Fail {
         error: shortened(error.to_owned(), ERROR_BYTES_MAX),
-        retry_after_ms,
+        retry_after_ms: request.retry_after_ms,
         discard: request.discard,
     };
     Ok(Settle { lease, action })
 }
 
 pub fn release(at: Fields, request: v1::ReleaseRequest) -> Checked<Settle> {
-    let delay_ms = at.at_most("delay_ms", request.delay_ms, NOT_BEFORE_AHEAD_MS_MAX)?;
     Ok(Settle {
         lease: lease(at, request.lease)?,
-        action: match delay_ms {
+        action: match request.delay_ms {
             0 => SettleAction::Release,
             delay_ms => SettleAction::ReleaseLater { delay_ms },
         },
@@ -178,14 +163,13 @@ pub fn release(at: Fields, request: v1::ReleaseRequest) -> Checked<Settle> {
 /// Checks the release of a task or of a record.
 pub fn release_any(at: Fields, request: v1::ReleaseRequest) -> Checked<Command> {
     match records::held(at, request.lease.clone())? {
-        (namespace, Held::Record { key, token }) => records::release(namespace, key, token),
+        (namespace, Held::Record { key, token }) => Ok(records::release(namespace, key, token)),
         _ => Ok(Command::Settle(vec![release(at, request)?])),
     }
 }
 
 pub fn settle_batch(request: v1::SettleBatchRequest) -> Checked<Request> {
     use v1::settle::Action;
-    REQUEST.items("settles", request.settles.len(), BATCH_ITEMS_MAX)?;
     let changes = each("settles", request.settles, |at, item| match item.action {
         Some(Action::Extend(request)) => extend(at, request),
         Some(Action::Release(request)) => release_any(at, request),
@@ -227,33 +211,28 @@ pub fn act(request: v1::ActRequest) -> Checked<Request> {
             let bound = "must be empty beside a filter";
             return Err(REQUEST.invalid("ids", bound).into());
         }
-        Some(mut filter) => {
-            let labels = std::mem::take(&mut filter.labels);
-            creates::labels(REQUEST, "filter.labels", &labels)?;
-            let filter = self::filter(filter, action)?;
-            match labels.is_empty() {
-                true => Target::Filter(filter),
-                false => Target::Labelled(filter, labels),
-            }
+        Some(filter) => self::filter(filter, action)?,
+        None if request.ids.is_empty() => {
+            return Err(REQUEST.invalid("ids", "must not be empty").into());
         }
-        None => {
-            REQUEST.items("ids", request.ids.len(), BATCH_ITEMS_MAX)?;
-            Target::Ids(each("ids", &request.ids, |at, id| at.task_id("", id))?)
-        }
+        None => Target::Ids(each("ids", &request.ids, |at, id| at.task_id("", id))?),
     };
     act_on(&request.namespace, target, action)
 }
 
 /// To run all tasks means those that were discarded: to bring every task forward cannot be undone.
-fn filter(filter: v1::Filter, action: Action) -> Checked<Filter> {
+fn filter(filter: v1::Filter, action: Action) -> Checked<Target> {
+    let at = Fields::Member("filter");
+    filter.check(at)?;
+    creates::labels(at, &filter.labels)?;
     let states = match filter.states.is_empty() && action == Action::Run {
         true => vec![TaskState::Discarded],
         false => task_states(&filter.states)?,
     };
-    Ok(Filter {
-        queue: REQUEST.name("filter.queue", &filter.queue)?,
+    let matching = Filter {
+        queue: at.name("queue", &filter.queue)?,
         states,
-        kind: REQUEST.text("filter.kind", filter.kind, KIND_BYTES_MAX)?,
+        kind: filter.kind,
         // For the state, a task that is not finished has finished at 0.
         finished_from_ms: match filter.finished_before_ms {
             0 => filter.finished_from_ms,
@@ -261,6 +240,10 @@ fn filter(filter: v1::Filter, action: Action) -> Checked<Filter> {
         },
         finished_before_ms: filter.finished_before_ms,
         after_seq: 0,
+    };
+    Ok(match filter.labels.is_empty() {
+        true => Target::Filter(matching),
+        false => Target::Labelled(matching, filter.labels),
     })
 }
 
@@ -299,18 +282,18 @@ pub fn get(request: v1::GetRequest) -> Checked<Request> {
         id: REQUEST.task_id("id", &request.id)?,
         with_payload: view(request.view)? == v1::View::Full,
     };
-    Ok(read(get, request.min_revision, wait_ms(request.wait_ms)?))
+    Ok(read(get, request.min_revision, request.wait_ms))
 }
 
 pub fn list(request: v1::ListRequest) -> Checked<List> {
     let (namespace, queue) = place(&request.namespace, &request.queue)?;
     let states = task_states(&request.states)?;
-    creates::labels(REQUEST, "labels", &request.labels)?;
+    creates::labels(REQUEST, &request.labels)?;
     let mut list = List {
         namespace,
         queue,
         states,
-        page_size: page_size(request.page_size)?,
+        page_size: page_size(request.page_size),
         after_seq: 0,
         with_payload: view(request.view)? == v1::View::Full,
     };
@@ -333,9 +316,8 @@ pub fn list_queues(request: v1::ListQueuesRequest) -> Checked<ListQueues> {
     };
     let filter = QueueFilter {
         namespace,
-        prefix: REQUEST.text("prefix", request.prefix, NAME_CHARS_MAX)?,
+        prefix: request.prefix,
     };
-    let page_size = page_size(request.page_size)?;
     let from = match request.page_token.as_str() {
         "" => QueuePlace::default(),
         token => page_token::read_place(token, &filter)?,
@@ -343,7 +325,7 @@ pub fn list_queues(request: v1::ListQueuesRequest) -> Checked<ListQueues> {
     Ok(ListQueues {
         filter,
         from,
-        page_size,
+        page_size: page_size(request.page_size),
         with_recent: request.recent,
     })
 }

@@ -22,7 +22,6 @@ pub fn create(request: v1::CreateRequest, arrival: Arrival) -> Checked<Request> 
 
 pub fn create_batch(request: v1::CreateBatchRequest, arrival: Arrival) -> Checked<Request> {
     let (namespace, queue) = place(&request.namespace, &request.queue)?;
-    REQUEST.items("tasks", request.tasks.len(), BATCH_ITEMS_MAX)?;
     let tasks = each("tasks", request.tasks, |at, task| {
         new_task(at, task, arrival)
     })?;
@@ -60,7 +59,7 @@ fn details(at: Fields, task: &v1::NewTask, arrival: Arrival) -> Checked<Option<B
             false => Ok(None),
         };
     }
-    labels(at, "labels", &task.labels)?;
+    labels(at, &task.labels)?;
     at.time_ms("start_by_ms", task.start_by_ms, arrival.now_ms)?;
     if task.start_by_ms != 0 && task.start_by_ms < task.not_before_ms {
         let bound = "must not be before not_before_ms";
@@ -71,25 +70,20 @@ fn details(at: Fields, task: &v1::NewTask, arrival: Arrival) -> Checked<Option<B
     Ok(Some(details))
 }
 
-pub fn labels(at: Fields, name: &str, labels: &[String]) -> Checked<()> {
-    at.at_most_items(name, labels.len(), LABELS_MAX)?;
-    for label in labels {
-        if label.is_empty() || label.contains(',') {
-            let bound = "must have no empty text, and none with a comma";
-            return Err(at.invalid(name, bound).into());
-        }
-        at.text(name, label, KIND_BYTES_MAX)?;
+pub fn labels(at: Fields, labels: &[String]) -> Checked<()> {
+    let is_malformed = |label: &String| label.is_empty() || label.contains(',');
+    if labels.iter().any(is_malformed) {
+        let bound = "must have no empty text, and none with a comma";
+        return Err(at.invalid("labels", bound).into());
     }
     Ok(())
 }
 
-/// Checks a new task, and gives it what its caller has left out.
+/// Checks a new task that is within its bounds, and gives it what its caller has left out.
 pub fn new_task(at: Fields, mut task: v1::NewTask, arrival: Arrival) -> Checked<(NewTask, Extras)> {
-    let payload = std::mem::take(&mut task.payload);
     if task.unique_key.is_empty() && (task.unique_running || task.replace) {
         return Err(at.invalid("unique_key", "must be given, too").into());
     }
-    at.text("unique_key", &task.unique_key, KIND_BYTES_MAX)?;
     let details = details(at, &task, arrival)?;
     if !task.parent.is_empty() {
         at.task_id("parent", &task.parent)?;
@@ -97,16 +91,9 @@ pub fn new_task(at: Fields, mut task: v1::NewTask, arrival: Arrival) -> Checked<
             return Err(at.invalid("parent", "must be another task").into());
         }
     }
-    at.text("group", &task.group, KIND_BYTES_MAX)?;
     task.id = or_minted(task.id);
-    task.payload = at.bytes("payload", payload, PAYLOAD_BYTES_MAX)?;
-    at.at_most("attempts_max", task.attempts_max, ATTEMPTS_MAX.into())?;
     let id = at.new_task_id(&task.id)?;
-    at.text("kind", &task.kind, KIND_BYTES_MAX)?;
-    at.text("content_type", &task.content_type, KIND_BYTES_MAX)?;
-    at.at_most("priority", task.priority, PRIORITY_MAX.into())?;
     at.time_ms("not_before_ms", task.not_before_ms, arrival.now_ms)?;
-    at.lease_ms(task.lease_ms)?;
     if task.attempts_max == 0 {
         task.attempts_max = level::attempts_default(arrival.level);
     }
@@ -119,6 +106,7 @@ mod tests {
 
     use super::*;
     use crate::convert::tests::fits;
+    use crate::operations::Call;
 
     const ARRIVAL: Arrival = Arrival {
         now_ms: 0,
@@ -145,16 +133,16 @@ mod tests {
     }
 
     fn batch(payload: Vec<u8>, tracestate: String) -> v1::CreateBatchRequest {
-        let kind = "k".repeat(KIND_BYTES_MAX);
+        let kind = "k".repeat(NEW_TASK_KIND_BYTES_MAX);
         let payload = Bytes::from(payload);
         let tasks = (0..BATCH_ITEMS_MAX).map(|n| v1::NewTask {
             id: format!("{n:0width$}", width = TASK_ID_BYTES_MAX),
             kind: kind.clone(),
             content_type: kind.clone(),
             payload: payload.clone(),
-            priority: PRIORITY_MAX.into(),
+            priority: NEW_TASK_PRIORITY_MAX as u32,
             not_before_ms: NOT_BEFORE_AHEAD_MS_MAX,
-            lease_ms: LEASE_MS_MAX,
+            lease_ms: NEW_TASK_LEASE_MS_MAX,
             attempts_max: ATTEMPTS_MAX,
             unique_key: kind.clone(),
             unique_running: true,
@@ -189,7 +177,7 @@ mod tests {
 
     #[test]
     fn texts_are_bounded_in_bytes() {
-        let kind = "\u{1f980}".repeat(KIND_BYTES_MAX / 4 + 1);
+        let kind = "\u{1f980}".repeat(NEW_TASK_KIND_BYTES_MAX / 4 + 1);
         let request = v1::CreateRequest {
             namespace: "n".into(),
             queue: "q".into(),
@@ -198,6 +186,6 @@ mod tests {
                 ..v1::NewTask::default()
             }),
         };
-        assert!(create(request, ARRIVAL).is_err());
+        assert!(request.ask(ARRIVAL).is_err());
     }
 }

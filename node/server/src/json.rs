@@ -129,6 +129,7 @@ mod tests {
         is_list: false,
         is_optional: false,
         is_required: false,
+        bounds: &[],
     };
 
     /// No single message of the protocol has all these fields.

@@ -252,6 +252,12 @@ impl Schemas {
         if field.is_list {
             one = json!({"type": "array", "items": one});
         }
+        for &(keyword, bound) in field.bounds {
+            match keyword {
+                "maxLength" if field.is_list => one["items"][keyword] = bound.into(),
+                _ => one[keyword] = bound.into(),
+            }
+        }
         describe(&mut one, field.about);
         one
     }

@@ -26,7 +26,7 @@ use super::unknown;
 use service::request::{Request, Response};
 use state::access::Right;
 use state::command::Action;
-use state::validate::REQUEST;
+use state::validate::{Bounded, REQUEST};
 
 /// Rows of the table: `Request -> Answer`, the right that a caller needs, its paths in HTTP, and how it is asked of the
 /// service and answered. A path names fields of the request in braces. `with` names the field that is the body: a message
@@ -60,6 +60,7 @@ macro_rules! operations {
             }
 
             fn ask(self, $arrival: Arrival) -> Asked<impl Reply<v1::$answer>> {
+                self.check(REQUEST)?;
                 let $asked = self;
                 Ok($ask)
             }

@@ -37,6 +37,8 @@ pub struct Field {
     pub is_optional: bool,
     /// Whether a request without the field cannot be meant.
     pub is_required: bool,
+    /// The field's bounds as keywords of JSON Schema, such as `maximum`.
+    pub bounds: &'static [(&'static str, u64)],
 }
 
 #[derive(Debug)]
@@ -136,6 +138,31 @@ impl Message {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn fields() -> impl Iterator<Item = &'static Field> + Clone {
+        MESSAGES.iter().flat_map(|message| message.fields)
+    }
+
+    /// `limits` and the clients take the bound of one such field for all of them.
+    #[test]
+    fn fields_of_one_name_have_the_same_bounds() {
+        // The prefix of a key is longer than that of a queue's name.
+        let bounded = fields().filter(|field| !field.bounds.is_empty() && field.name != "prefix");
+        for field in bounded.clone() {
+            for other in bounded.clone().filter(|other| other.name == field.name) {
+                assert_eq!(field.bounds, other.bounds, "{}", field.name);
+            }
+        }
+    }
+
+    /// The reader of JSON drops the items beyond a batch, so a longer list has to be refused.
+    #[test]
+    fn no_list_may_be_longer_than_a_batch() {
+        let bounds = fields().flat_map(|field| field.bounds);
+        let lists = bounds.filter(|(keyword, _)| *keyword == "maxItems");
+        let longest = lists.map(|(_, max)| *max as usize).max();
+        assert_eq!(longest, Some(limits::BATCH_ITEMS_MAX));
+    }
 
     #[test]
     fn a_message_has_its_members_with_their_comments() {

@@ -5,10 +5,7 @@ use taskstore_api::v1;
 use super::answer::fitting;
 use super::convert::{self, Checked};
 use super::operations::Answered;
-use limits::{
-    ATTEMPTS_MAX, FINISHED_AGE_MS_MIN, FINISHED_ROWS_MAX, KEEP_MS_MAX, NOT_BEFORE_AHEAD_MS_MAX,
-    STARTS_MAX, STARTS_PER_MS_MAX,
-};
+use limits::FINISHED_AGE_MS_MIN;
 use service::request::{Request, Response};
 use state::command::{Command, Outcome, RulesChange, SetRules};
 use state::encoded::Encoded;
@@ -49,18 +46,6 @@ fn change(namespace: &str, queue: &str, change: RulesChange) -> Checked<Request>
 }
 
 fn check(rules: &v1::QueueRules) -> Checked<()> {
-    REQUEST.at_most("attempts_max", rules.attempts_max, ATTEMPTS_MAX.into())?;
-    REQUEST.at_most("crashes_max", rules.crashes_max, ATTEMPTS_MAX.into())?;
-    for (name, wait_ms) in [
-        ("retry_ms_first", rules.retry_ms_first),
-        ("retry_ms_max", rules.retry_ms_max),
-    ] {
-        REQUEST.at_most(name, wait_ms, NOT_BEFORE_AHEAD_MS_MAX)?;
-    }
-    REQUEST.at_most("starts_max", rules.starts_max, STARTS_MAX)?;
-    REQUEST.at_most("starts_per_ms", rules.starts_per_ms, STARTS_PER_MS_MAX)?;
-    REQUEST.at_most("keep_ms", rules.keep_ms, KEEP_MS_MAX)?;
-    REQUEST.at_most("keep_tasks", rules.keep_tasks, FINISHED_ROWS_MAX)?;
     if rules.keep_ms != 0 && rules.keep_ms < FINISHED_AGE_MS_MIN {
         let bound = format!(
             "must be {FINISHED_AGE_MS_MIN} at least, so that a caller who got no answer still finds the result, and \

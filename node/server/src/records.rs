@@ -5,7 +5,7 @@ pub mod single;
 use taskstore_api::v1;
 
 use super::answer::fitting;
-use super::convert::{self, Arrival, Checked, or_minted, page_size, read, wait_ms};
+use super::convert::{self, Arrival, Checked, or_minted, page_size, read};
 use super::creates;
 use super::error::Problem;
 use super::operations::{Answered, Asked, Reply};
@@ -21,7 +21,6 @@ use state::validate::{Fields, Invalid, REQUEST, each};
 
 pub fn get(request: v1::GetRecordsRequest) -> Asked<impl Reply<v1::GetRecordsResponse>> {
     let namespace = REQUEST.name("namespace", &request.namespace)?;
-    REQUEST.items("keys", request.keys.len(), WRITE_PARTS_MAX)?;
     let keys = each("keys", &request.keys, |at, key| at.key("", key))?;
     let get = Request::GetRecords { namespace, keys };
     Ok((read(get, request.min_revision, 0), |response| {
@@ -34,10 +33,10 @@ pub fn get(request: v1::GetRecordsRequest) -> Asked<impl Reply<v1::GetRecordsRes
 }
 
 pub fn list(request: v1::ListRecordsRequest) -> Asked<impl Reply<v1::ListRecordsResponse>> {
-    let page_size = page_size(request.page_size)?;
+    let page_size = page_size(request.page_size);
     let mut list = ListRecords {
         namespace: REQUEST.name("namespace", &request.namespace)?,
-        prefix: REQUEST.text("prefix", request.prefix, KEY_BYTES_MAX)?,
+        prefix: request.prefix,
         descending: request.descending,
         page_size,
         after: None,
@@ -65,11 +64,11 @@ pub fn changes(request: v1::ChangesRequest) -> Asked<impl Reply<v1::ChangesRespo
     };
     let ask = ChangesAfter {
         namespace: REQUEST.name("namespace", &request.namespace)?,
-        prefix: REQUEST.text("prefix", request.prefix, KEY_BYTES_MAX)?,
+        prefix: request.prefix,
         after_revision: request.after_revision,
         after_key,
     };
-    let (wait_ms, by) = (wait_ms(request.wait_ms)?, None);
+    let (wait_ms, by) = (request.wait_ms, None);
     let changes = Here::Changes { ask, wait_ms, by };
     Ok((Request::Here(changes), |response| {
         let found = fitting!(response, Response::Changes(found) => found)?;
@@ -101,8 +100,8 @@ pub fn write(request: v1::WriteRequest, arrival: Arrival) -> Checked<Request> {
     let bytes = effects.iter().map(|effect| effect.rule().bytes()).sum();
     REQUEST.fits("effects", bytes, WRITE_BYTES_MAX)?;
     Ok(Request::WriteRecords {
-        write: whole(namespace, request.request_id, conditions, effects)?,
-        wait_ms: wait_ms(request.wait_ms)?,
+        write: whole(namespace, request.request_id, conditions, effects),
+        wait_ms: request.wait_ms,
     })
 }
 
@@ -112,11 +111,10 @@ fn whole(
     request_id: String,
     conditions: Vec<Condition>,
     effects: Vec<Effect>,
-) -> Checked<Write> {
-    let request_id = REQUEST.text("request_id", request_id, REQUEST_ID_BYTES_MAX)?;
+) -> Write {
     let mut hasher = blake3::Hasher::new();
     postcard::to_io(&(&conditions, &effects), &mut hasher).expect("plain values always encode");
-    Ok(Write {
+    Write {
         namespace,
         request_id: or_minted(request_id),
         body_hash: *hasher
@@ -127,7 +125,7 @@ fn whole(
         conditions,
         effects,
         waits: false,
-    })
+    }
 }
 
 /// Returns the error for a message that has none of its fields.
@@ -191,7 +189,7 @@ fn settle(at: Fields, mut settle: v1::Settle, namespace: &Name) -> Checked<Effec
             }
             return Ok(Effect::Extend(ExtendLease {
                 held: held_in(at, request.lease.take(), namespace)?,
-                lease_ms: at.lease_ms(request.lease_ms)?,
+                lease_ms: request.lease_ms,
             }));
         }
         None => &mut None,
@@ -246,18 +244,18 @@ pub fn held(at: Fields, lease: Option<v1::Lease>) -> Checked<(Name, Held)> {
 }
 
 /// Returns the command that extends the lease on a record.
-pub fn extend(namespace: Name, held: Held, lease_ms: u64) -> Checked<Command> {
+pub fn extend(namespace: Name, held: Held, lease_ms: u64) -> Command {
     let effect = Effect::Extend(ExtendLease { held, lease_ms });
-    whole(namespace, String::new(), Vec::new(), vec![effect]).map(Command::Write)
+    Command::Write(whole(namespace, String::new(), Vec::new(), vec![effect]))
 }
 
 /// Returns the command that ends the lease on a record. A retry gets the same answer, because the request id
 /// follows from the lease.
-pub fn release(namespace: Name, key: Key, token: Token) -> Checked<Command> {
+pub fn release(namespace: Name, key: Key, token: Token) -> Command {
     let of_key = blake3::hash(key.as_str().as_bytes()).to_hex();
     let request_id = format!("release-{}-{}", token.0, &of_key[..32]);
     let effect = Effect::Release(Release { key, token });
-    whole(namespace, request_id, Vec::new(), vec![effect]).map(Command::Write)
+    Command::Write(whole(namespace, request_id, Vec::new(), vec![effect]))
 }
 
 fn records(response: Response) -> Answered<Records> {

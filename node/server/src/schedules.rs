@@ -16,7 +16,7 @@ use state::command::{Command, Outcome, Rejection};
 use state::id::Name;
 use state::schedule::command::{Change, Set};
 use state::schedule::row::ScheduleRow;
-use state::validate::REQUEST;
+use state::validate::{Bounded, REQUEST};
 
 /// Asks for the list that begins at the name of the schedule. The first item is the schedule, if there is one.
 pub fn get(request: v1::GetScheduleRequest) -> Asked<impl Reply<v1::Schedule>> {
@@ -39,7 +39,7 @@ pub fn get(request: v1::GetScheduleRequest) -> Asked<impl Reply<v1::Schedule>> {
 }
 
 pub fn list(request: v1::ListSchedulesRequest) -> Asked<impl Reply<v1::ListSchedulesResponse>> {
-    let page_size = page_size(request.page_size)?;
+    let page_size = page_size(request.page_size);
     let namespace = REQUEST.name("namespace", &request.namespace)?;
     let list = ListSchedules {
         from: match request.page_token.as_str() {
@@ -118,6 +118,7 @@ fn check_template(task: &v1::NewTask, arrival: Arrival) -> Checked<()> {
     }
     let payload_bytes = task.payload.len();
     REQUEST.fits("payload", payload_bytes, SCHEDULE_PAYLOAD_BYTES_MAX)?;
+    task.check(REQUEST)?;
     creates::new_task(REQUEST, task.clone(), arrival).map(drop)
 }
 

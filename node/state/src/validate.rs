@@ -1,23 +1,33 @@
 //! Checks single fields of what callers ask for. Each error names the field and its limit.
 
-use bytes::Bytes;
+#[rustfmt::skip]
+#[allow(unused_variables)]
+mod v1;
 
 use crate::id::{Key, Malformed, Name, TaskId};
-use limits::{LEASE_MS_MAX, LEASE_MS_MIN, NOT_BEFORE_AHEAD_MS_MAX};
+use limits::NOT_BEFORE_AHEAD_MS_MAX;
 
-/// Times before March 1973 are none: seconds were given, or a duration.
+/// A time before March 1973 is a mistake: seconds were given, or a duration.
 const TIME_MS_MIN: u64 = 100_000_000_000;
-/// Stands where a text was shortened.
+/// The mark where a text was shortened.
 const CUT: &str = "\n[…]\n";
 
-/// The fields of a request, or of an item in one of its lists. An empty name stands for the item itself.
+/// The place of a message in a request, which errors name. An empty name of a field stands for the message itself.
 #[derive(Debug, Clone, Copy)]
-pub struct Fields {
-    item: Option<(&'static str, usize)>,
+pub enum Fields {
+    Request,
+    Member(&'static str),
+    Item(&'static str, usize),
 }
 
 /// The fields of the request itself.
-pub const REQUEST: Fields = Fields { item: None };
+pub const REQUEST: Fields = Fields::Request;
+
+/// A message whose fields have bounds in the `.proto` files.
+pub trait Bounded {
+    /// Checks these bounds, also those of the messages within.
+    fn check(&self, at: Fields) -> Result<(), Invalid>;
+}
 
 /// A field that breaks a rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,19 +45,17 @@ pub fn each<T, U, E>(
     check: impl Fn(Fields, T) -> Result<U, E>,
 ) -> Result<Vec<U>, E> {
     let items = items.into_iter().enumerate();
-    let checked = items.map(|(index, item)| {
-        let item_of = Some((list, index));
-        check(Fields { item: item_of }, item)
-    });
+    let checked = items.map(|(index, item)| check(Fields::Item(list, index), item));
     checked.collect()
 }
 
 impl Fields {
     pub fn invalid(self, name: &str, bound: impl Into<String>) -> Invalid {
-        let field = match self.item {
-            None => name.to_owned(),
-            Some((list, index)) if name.is_empty() => format!("{list}[{index}]"),
-            Some((list, index)) => format!("{list}[{index}].{name}"),
+        let field = match self {
+            Fields::Request => name.to_owned(),
+            Fields::Member(member) => format!("{member}.{name}"),
+            Fields::Item(list, index) if name.is_empty() => format!("{list}[{index}]"),
+            Fields::Item(list, index) => format!("{list}[{index}].{name}"),
         };
         Invalid {
             field,
@@ -93,18 +101,12 @@ impl Fields {
     }
 
     /// Checks a free text of one line, which may be empty.
-    pub fn text<T: AsRef<str>>(self, name: &str, text: T, bytes_max: usize) -> Result<T, Invalid> {
-        let line = text.as_ref();
-        if line.len() <= bytes_max && !line.chars().any(char::is_control) {
-            return Ok(text);
+    fn text(self, name: &str, text: &str, bytes_max: usize) -> Result<(), Invalid> {
+        if text.len() <= bytes_max && !text.chars().any(char::is_control) {
+            return Ok(());
         }
         let bound = format!("must be at most {bytes_max} bytes, none a control character");
         Err(self.invalid(name, bound))
-    }
-
-    pub fn bytes(self, name: &str, bytes: Bytes, bytes_max: usize) -> Result<Bytes, Invalid> {
-        self.fits(name, bytes.len(), bytes_max)?;
-        Ok(bytes)
     }
 
     pub fn fits(self, name: &str, bytes: usize, bytes_max: usize) -> Result<(), Invalid> {
@@ -116,7 +118,7 @@ impl Fields {
     }
 
     /// Checks the number of items in a list that may be empty.
-    pub fn at_most_items(self, name: &str, items: usize, items_max: usize) -> Result<(), Invalid> {
+    fn at_most_items(self, name: &str, items: usize, items_max: usize) -> Result<(), Invalid> {
         if items <= items_max {
             return Ok(());
         }
@@ -132,21 +134,16 @@ impl Fields {
         }
     }
 
-    pub fn at_most<T: Copy + Into<u64>>(
-        self,
-        name: &str,
-        value: T,
-        max: u64,
-    ) -> Result<T, Invalid> {
-        let number = value.into();
+    fn at_most(self, name: &str, number: impl Into<u64>, max: u64) -> Result<(), Invalid> {
+        let number = number.into();
         match number <= max {
-            true => Ok(value),
+            true => Ok(()),
             false => Err(self.invalid(name, format!("must be 0 to {max}, and is {number}"))),
         }
     }
 
     /// Checks a time since 1970. 0 is accepted and stands for now, and so does every time of the last decades.
-    pub fn time_ms(self, name: &str, value: u64, now_ms: u64) -> Result<u64, Invalid> {
+    pub fn time_ms(self, name: &str, value: u64, now_ms: u64) -> Result<(), Invalid> {
         if value == 0 || value >= TIME_MS_MIN {
             let latest_ms = now_ms.saturating_add(NOT_BEFORE_AHEAD_MS_MAX);
             return self.at_most(name, value, latest_ms);
@@ -159,15 +156,13 @@ impl Fields {
         Err(self.invalid(name, bound))
     }
 
-    /// Checks the length of a lease. 0 is accepted and stands for a default.
-    pub fn lease_ms(self, value: u64) -> Result<u64, Invalid> {
-        if value == 0 || (LEASE_MS_MIN..=LEASE_MS_MAX).contains(&value) {
-            return Ok(value);
+    /// Checks a number for which 0 stands for a default.
+    fn within(self, name: &str, value: u64, min: u64, max: u64) -> Result<(), Invalid> {
+        if value == 0 || (min..=max).contains(&value) {
+            return Ok(());
         }
-        let bound = format!(
-            "must be {LEASE_MS_MIN} to {LEASE_MS_MAX}, or 0 for the default, and is {value}"
-        );
-        Err(self.invalid("lease_ms", bound))
+        let bound = format!("must be {min} to {max}, or 0 for the default, and is {value}");
+        Err(self.invalid(name, bound))
     }
 }
 
@@ -197,6 +192,7 @@ mod tests {
         let fields = each("tasks", [(), ()], |at, ()| Ok::<_, Invalid>(at)).unwrap();
         assert_eq!(field(fields[1], "id"), "tasks[1].id");
         assert_eq!(field(fields[0], ""), "tasks[0]");
+        assert_eq!(field(Fields::Member("filter"), "kind"), "filter.kind");
     }
 
     #[test]
@@ -204,7 +200,7 @@ mod tests {
         let now_ms = 1_700_000_000_123;
         let check = |value| REQUEST.time_ms("t", value, now_ms);
         for good in [0, TIME_MS_MIN, now_ms, now_ms + NOT_BEFORE_AHEAD_MS_MAX] {
-            assert_eq!(check(good), Ok(good));
+            assert_eq!(check(good), Ok(()));
         }
         for (bad, words) in [
             (
@@ -238,19 +234,18 @@ mod tests {
 
     #[test]
     fn bounds_are_kept_at_their_edges() {
-        assert!(REQUEST.text("f", "é".repeat(2), 4).is_ok());
+        assert!(REQUEST.text("f", &"é".repeat(2), 4).is_ok());
         assert!(
-            REQUEST.text("f", "é".repeat(3), 4).is_err(),
+            REQUEST.text("f", &"é".repeat(3), 4).is_err(),
             "bytes count, not characters"
         );
         assert!(REQUEST.text("f", "a\nb", 4).is_err());
-        assert!(REQUEST.bytes("f", Bytes::from_static(b"1234"), 4).is_ok());
-        let five = Bytes::from_static(b"12345");
-        assert!(REQUEST.bytes("f", five, 4).unwrap_err().is_too_large);
+        assert!(REQUEST.fits("f", 4, 4).is_ok());
+        assert!(REQUEST.fits("f", 5, 4).unwrap_err().is_too_large);
         assert!(!REQUEST.items("f", 0, 4).unwrap_err().is_too_large);
         assert!(REQUEST.items("f", 5, 4).unwrap_err().is_too_large);
-        assert!(REQUEST.lease_ms(0).is_ok() && REQUEST.lease_ms(LEASE_MS_MIN).is_ok());
-        assert!(REQUEST.lease_ms(1).is_err() && REQUEST.lease_ms(LEASE_MS_MAX + 1).is_err());
+        let is_within = [0, 1, 2, 4, 5].map(|value| REQUEST.within("f", value, 2, 4).is_ok());
+        assert_eq!(is_within, [true, false, true, true, false]);
         let detail = said(REQUEST.at_most("f", 5u32, 4).unwrap_err());
         assert_eq!(detail, "f must be 0 to 4, and is 5");
     }

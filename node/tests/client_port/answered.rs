@@ -78,10 +78,7 @@ async fn an_id_and_a_claim_id_are_minted_where_the_caller_names_none() {
         panic!()
     };
     assert!(uuid::Uuid::parse_str(&claim.claim_id).is_ok());
-    assert_eq!(
-        (claim.tasks_max, claim.bytes_max),
-        (1, CLAIM_BYTES_MAX as u64)
-    );
+    assert_eq!((claim.tasks_max, claim.bytes_max), (1, CLAIM_BYTES_MAX));
 }
 
 #[tokio::test]

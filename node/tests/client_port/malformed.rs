@@ -209,7 +209,7 @@ async fn what_is_too_large_is_refused_with_the_bound_and_what_just_fits_is_not()
         .http(Method::POST, TASKS, vec![b' '; REQUEST_BYTES_MAX + 1])
         .await;
     assert_eq!((status, &problem["field"]), (413, &json!("body")));
-    let result = base64_of(RESULT_BYTES_MAX + 1);
+    let result = base64_of(COMPLETE_RESULT_BYTES_MAX + 1);
     let complete = json!({"lease_token": "5", "result": result});
     let (status, problem) = port
         .post("/v1/namespaces/n/tasks/a:complete", complete)

@@ -34,7 +34,42 @@ async fn the_document_is_valid() {
         &document["paths"]["/v1/namespaces/{namespace}/queues/{queues}/tasks:claim"]["post"];
     let body = &claim["requestBody"]["content"]["application/json"]["schema"]["properties"];
     assert!(body["queues"].is_null(), "the path names it");
-    assert_eq!(body["tasks_max"]["description"], "1 to 1,000; 0 means 1.");
+    assert_eq!(
+        body["tasks_max"]["description"],
+        "0 means 1. At most 1,000."
+    );
+}
+
+#[tokio::test]
+async fn the_port_takes_what_the_bounds_of_the_document_allow_and_no_more() {
+    let port = Port::agreeable();
+    let document = document(&port).await;
+    let schemas = &document["components"]["schemas"];
+    let mut tried = Vec::new();
+    for (name, schema) in schemas["NewTask"]["properties"].as_object().unwrap() {
+        let bound = |keyword: &str| schema[keyword].as_u64().map(|max| max as usize);
+        let [most, more] = match (bound("maxItems"), bound("maxLength"), bound("maximum")) {
+            (Some(max), _, _) => [max, max + 1].map(|items| json!(vec!["a"; items])),
+            // The last four characters of the largest payload hold one byte.
+            (_, Some(max), _) if name == "payload" => {
+                ["AA==", "AAAA"].map(|end| json!("A".repeat(max - 4) + end))
+            }
+            (_, Some(max), _) => [max, max + 1].map(|letters| json!("a".repeat(letters))),
+            (_, _, Some(max)) => [max, max + 1].map(|number| json!(number)),
+            _ => continue,
+        };
+        // The fake service cannot create every task, but the port must not refuse the field.
+        let (_, answer) = port.post(TASKS, json!({name: most})).await;
+        assert!(answer["field"].is_null(), "{answer}");
+        let (_, problem) = port.post(TASKS, json!({name: more})).await;
+        assert_eq!(problem["field"], *name, "{problem}");
+        tried.push(name.as_str());
+    }
+    for name in ["kind", "payload", "priority", "lease_ms", "labels"] {
+        assert!(tried.contains(&name), "{name}");
+    }
+    let labels = &schemas["NewTask"]["properties"]["labels"];
+    assert_eq!(labels["items"]["maxLength"], 128);
 }
 
 /// Programs that are generated from the document could not make use of what it leaves out.

@@ -1,6 +1,7 @@
 //! Writes the code that follows from the `.proto` files. That code is committed, so only the check of it needs a
 //! compiler for protocols.
 
+mod bounds;
 mod schema;
 mod table;
 
@@ -32,8 +33,10 @@ pub fn files() -> Result<Files, Box<dyn Error>> {
     let descriptors = protox::compile(protos, [api.join("proto")])?;
     let pool = DescriptorPool::from_file_descriptor_set(descriptors.clone())?;
     let rust = |code: String| format!("//! {ORIGIN}\n\n{code}").into_bytes();
+    let messages = code(&descriptors)? + &client(&pool) + &bounds::constants(&pool);
     let files = [
-        ("src/v1.rs", rust(code(&descriptors)? + &client(&pool))),
+        ("src/v1.rs", rust(messages)),
+        ("../state/src/validate/v1.rs", rust(bounds::checks(&pool))),
         ("src/v1.descriptors", stripped(descriptors)),
         ("../server/src/protocol/v1.rs", rust(table::code(&pool))),
     ];

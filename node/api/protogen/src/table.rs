@@ -4,6 +4,7 @@ use protox::prost_reflect::{
     DescriptorPool, EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor,
 };
 
+use crate::bounds;
 use crate::schema::{self, about, is_of_choice, is_read, is_token};
 
 /// Fields that only gRPC has. The code of an item's error is one of gRPC.
@@ -58,7 +59,7 @@ fn message(message: MessageDescriptor) -> String {
 fn field(field: &FieldDescriptor, within: Option<u32>) -> String {
     format!(
         "        Field {{ name: {:?}, camel_name: {:?}, number: {}, within: {within:?}, kind: Kind::{}, \
-         is_list: {}, is_optional: {}, is_required: {}, about: {:?} }},\n",
+         is_list: {}, is_optional: {}, is_required: {}, bounds: &{:?}, about: {:?} }},\n",
         field.name(),
         field.json_name(),
         field.number(),
@@ -66,6 +67,7 @@ fn field(field: &FieldDescriptor, within: Option<u32>) -> String {
         field.is_list(),
         field.supports_presence(),
         within.is_some() && is_token(field),
+        bounds::keywords(field),
         about(field.parent_file(), field.path()),
     )
 }

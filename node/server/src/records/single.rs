@@ -6,7 +6,7 @@ use taskstore_api::v1;
 
 use super::{outcome, record, records, whole};
 use crate::answer;
-use crate::convert::{self, Checked, read, wait_ms};
+use crate::convert::{self, Checked, read};
 use crate::error::{Case, Problem};
 use crate::operations::{Answered, Asked, Reply};
 use service::request::{Request, Response};
@@ -46,8 +46,8 @@ impl Single {
         });
         let conditions = revision.into_iter().chain(held).collect();
         let write = Request::WriteRecords {
-            write: whole(namespace, self.request_id, conditions, vec![effect])?,
-            wait_ms: wait_ms(self.wait_ms)?,
+            write: whole(namespace, self.request_id, conditions, vec![effect]),
+            wait_ms: self.wait_ms,
         };
         let known = Known {
             key,

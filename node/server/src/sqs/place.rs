@@ -8,7 +8,7 @@ use http::{HeaderMap, HeaderName};
 
 use crate::calls::{Calls, Patience};
 use crate::operations::{Answered, Call};
-use limits::CLAIM_ID_BYTES_MAX;
+use limits::CLAIM_CLAIM_ID_BYTES_MAX;
 
 const NAMESPACE: &str = "default";
 /// Stands for this namespace in answers. Programs want twelve digits.
@@ -45,7 +45,11 @@ pub struct Place {
 
 impl<'a> Ask<'a> {
     pub fn new(calls: &'a Calls, is_https: bool, head: &Parts) -> Ask<'a> {
-        let id = |text: &str| text.chars().take(CLAIM_ID_BYTES_MAX / 2 + 4).collect();
+        let id = |text: &str| {
+            text.chars()
+                .take(CLAIM_CLAIM_ID_BYTES_MAX / 2 + 4)
+                .collect()
+        };
         let program = text(&head.headers, USER_AGENT).split(' ').next();
         Ask {
             calls,

@@ -150,7 +150,7 @@ fn a_claim_takes_no_more_than_an_answer_holds_with_all_errors() {
     let ids: Vec<String> = (0..BATCH_ITEMS_MAX).map(|n| format!("t{n:04}")).collect();
     world.create("q", ids.iter().map(|id| task(id)).collect());
     let claim = |claim_id: &str| Claim {
-        bytes_max: CLAIM_BYTES_MAX as u64,
+        bytes_max: CLAIM_BYTES_MAX,
         ..claim_of(&["q"], claim_id, BATCH_ITEMS_MAX as u32)
     };
     let action = failure(&"e".repeat(ERROR_BYTES_MAX));

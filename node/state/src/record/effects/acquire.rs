@@ -9,7 +9,7 @@ use crate::State;
 use crate::id::{Key, Name};
 use crate::record::row::{LeaseEnd, LeaseRow, RecordRow};
 use crate::validate::{Fields, Invalid};
-use limits::{HOLDER_BYTES_MAX, LEASE_MS_DEFAULT};
+use limits::LEASE_MS_DEFAULT;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Acquire {
@@ -22,11 +22,10 @@ pub struct Acquire {
 
 impl Acquire {
     pub fn read(at: Fields, acquire: v1::Acquire) -> Result<Acquire, Invalid> {
-        let lease_ms = at.lease_ms(acquire.lease_ms)?;
         Ok(Acquire {
             key: at.key("key", &acquire.key)?,
-            holder: at.text("holder", acquire.holder, HOLDER_BYTES_MAX)?,
-            lease_ms: match lease_ms {
+            holder: acquire.holder,
+            lease_ms: match acquire.lease_ms {
                 0 => LEASE_MS_DEFAULT,
                 asked => asked,
             },

@@ -9,7 +9,6 @@ use crate::command::Rejection;
 use crate::id::Key;
 use crate::record::row::RecordRow;
 use crate::validate::{Fields, Invalid};
-use limits::TTL_MS_MAX;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Add {
@@ -27,7 +26,7 @@ impl Add {
             key: at.key("key", &add.key)?,
             by: add.by,
             max: add.max,
-            ttl_ms: at.at_most("ttl_ms", add.ttl_ms, TTL_MS_MAX)?,
+            ttl_ms: add.ttl_ms,
         })
     }
 }

@@ -9,7 +9,6 @@ use super::{EffectRule, Step, Subject};
 use crate::id::Key;
 use crate::record::row::RecordRow;
 use crate::validate::{Fields, Invalid};
-use limits::{TTL_MS_MAX, VALUE_BYTES_MAX};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Put {
@@ -23,8 +22,8 @@ impl Put {
     pub fn read(at: Fields, put: v1::Put) -> Result<Put, Invalid> {
         Ok(Put {
             key: at.key("key", &put.key)?,
-            value: at.bytes("value", put.value, VALUE_BYTES_MAX)?,
-            ttl_ms: at.at_most("ttl_ms", put.ttl_ms, TTL_MS_MAX)?,
+            value: put.value,
+            ttl_ms: put.ttl_ms,
         })
     }
 }
