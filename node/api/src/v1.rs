@@ -3028,7 +3028,8 @@ impl ::prost::Name for ReleaseRecordRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NewTask {
-    /// 1 to 128 bytes without control characters. Empty: the first member that gets the task makes a UUIDv7.
+    /// An id makes the create safe to repeat. It has 1 to 128 bytes without control characters. A task without one gets a
+    /// new UUIDv7.
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
     /// Your word for the kind of work.
@@ -3049,15 +3050,15 @@ pub struct NewTask {
     /// At most 9.
     #[prost(uint32, tag = "5")]
     pub priority: u32,
-    /// Unix time in milliseconds; 0 means now.
+    /// Unix time in milliseconds before which no worker gets the task; 0 means now.
     #[prost(uint64, tag = "6")]
     pub not_before_ms: u64,
-    /// 0 means the store's default (30 s).
+    /// The length of the task's leases; 0 means the store's default (30 s).
     ///
     /// 0, or 100 to 86,400,000 ms.
     #[prost(uint64, tag = "7")]
     pub lease_ms: u64,
-    /// 0 means the store's default (40, which last 28 hours).
+    /// Failures after which the task is discarded; 0 means the store's default (40, which last 28 hours).
     ///
     /// At most 1,000.
     #[prost(uint32, tag = "8")]
@@ -3093,7 +3094,7 @@ pub struct NewTask {
     /// takes longer has failed.
     #[prost(uint64, tag = "15")]
     pub run_ms_max: u64,
-    /// Unix time in milliseconds. A task that no worker has started by then is discarded; 0 means never.
+    /// Unix time in milliseconds at which the task is discarded if no worker has started it; 0 means never.
     #[prost(uint64, tag = "16")]
     pub start_by_ms: u64,
     /// The trace that the task belongs to, as the headers of these names have it (W3C Trace Context).
@@ -3128,8 +3129,10 @@ pub struct Task {
     pub content_type: ::prost::alloc::string::String,
     #[prost(uint32, tag = "7")]
     pub priority: u32,
+    /// Unix time in milliseconds before which no worker gets the task.
     #[prost(uint64, tag = "8")]
     pub not_before_ms: u64,
+    /// The length of the task's leases.
     #[prost(uint64, tag = "9")]
     pub lease_ms: u64,
     #[prost(uint32, tag = "10")]
@@ -3142,8 +3145,10 @@ pub struct Task {
     /// Counts leases that expired.
     #[prost(uint32, tag = "13")]
     pub abandonments: u32,
+    /// Unix time in milliseconds of the create.
     #[prost(uint64, tag = "14")]
     pub created_ms: u64,
+    /// Unix time in milliseconds at which the task was finished.
     #[prost(uint64, tag = "15")]
     pub finished_ms: u64,
     /// The fencing token of the current lease, or of the last one.
@@ -3163,13 +3168,13 @@ pub struct Task {
     /// The id of the task that waits for this one.
     #[prost(string, tag = "22")]
     pub parent: ::prost::alloc::string::String,
-    /// The number of unfinished tasks that name this one as their parent, and of those that were discarded, cancelled or
-    /// deleted.
+    /// The number of unfinished tasks that name this one as their parent.
     #[prost(uint32, tag = "23")]
     pub children: u32,
+    /// The number of such tasks that were discarded, cancelled or deleted.
     #[prost(uint32, tag = "24")]
     pub children_failed: u32,
-    /// Why no worker has an unfinished task.
+    /// Why no worker has an unfinished task, such as PAUSE or RATE.
     #[prost(enumeration = "Wait", tag = "25")]
     pub waits_for: i32,
     /// Unix time in milliseconds until which the task waits at least, where that is known.
@@ -3185,11 +3190,12 @@ pub struct Task {
     /// The progress that a worker has reported last. The next attempt gets it, too.
     #[prost(string, tag = "29")]
     pub progress: ::prost::alloc::string::String,
-    /// The fields of the create with the same names.
     #[prost(string, repeated, tag = "30")]
     pub labels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The longest time that an attempt may take; 0 means no limit.
     #[prost(uint64, tag = "31")]
     pub run_ms_max: u64,
+    /// Unix time in milliseconds at which the task is discarded if no worker has started it; 0 means never.
     #[prost(uint64, tag = "32")]
     pub start_by_ms: u64,
     #[prost(string, tag = "100")]
@@ -3724,7 +3730,7 @@ impl ::prost::Name for DeleteRequest {
 /// Selects the tasks of a queue. Each member narrows the selection.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Filter {
-    /// All tasks of this queue that match.
+    /// The queue whose matching tasks are changed.
     #[prost(string, tag = "1")]
     pub queue: ::prost::alloc::string::String,
     /// Empty means every state that the action changes. To run tasks, it means DISCARDED.
@@ -3950,7 +3956,7 @@ pub struct QueueStatsResponse {
     pub completed: u64,
     #[prost(uint64, tag = "6")]
     pub discarded: u64,
-    /// Counters since the queue was first used.
+    /// This and the other totals count since the queue was first used.
     #[prost(uint64, tag = "7")]
     pub created_total: u64,
     #[prost(uint64, tag = "8")]
@@ -5748,7 +5754,7 @@ pub mod tasks_server {
 /// 0 means the default, which is no limit where nothing else is said.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct QueueRules {
-    /// Attempts of tasks that name none. The default is 40. Holds for tasks that are created from now on.
+    /// Attempts of tasks that name none. The default is 40. This holds for tasks that are created from now on.
     ///
     /// At most 1,000.
     #[prost(uint32, tag = "1")]
@@ -5791,7 +5797,7 @@ pub struct QueueRules {
     /// At most 90 days.
     #[prost(uint64, tag = "9")]
     pub keep_ms: u64,
-    /// How many completed tasks are kept for longer than a minute. The default is the most.
+    /// How many completed tasks are kept for longer than a minute. By default, as many as the bound allows.
     ///
     /// At most 1,000,000.
     #[prost(uint64, tag = "10")]
@@ -6506,10 +6512,10 @@ pub struct Record {
     pub key: ::prost::alloc::string::String,
     #[prost(bytes = "bytes", tag = "2")]
     pub value: ::prost::bytes::Bytes,
-    /// Grows with every change of the record, but for the extension of its lease.
+    /// The revision grows with every change of the record, but for the extension of its lease.
     #[prost(uint64, tag = "3")]
     pub revision: u64,
-    /// Unix milliseconds at which the record is deleted; 0 means never. A leased record is kept until its lease
+    /// Unix time in milliseconds at which the record is deleted; 0 means never. A leased record is kept until its lease
     /// ends.
     #[prost(uint64, tag = "4")]
     pub expires_ms: u64,
@@ -6557,7 +6563,7 @@ impl ::prost::Name for GetRecordsRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetRecordsResponse {
-    /// In the order of the keys.
+    /// The records, in the order of the keys.
     #[prost(message, repeated, tag = "1")]
     pub records: ::prost::alloc::vec::Vec<Record>,
     /// The revision of the store at that moment.
@@ -6640,7 +6646,7 @@ pub struct WriteRequest {
     /// At most 128 bytes, no control characters.
     #[prost(string, tag = "2")]
     pub request_id: ::prost::alloc::string::String,
-    /// All must hold before anything is done.
+    /// All conditions must hold before anything is done.
     #[prost(message, repeated, tag = "3")]
     pub conditions: ::prost::alloc::vec::Vec<Condition>,
     /// 1,000 conditions and effects at most. No two effects may change the same record or task.
@@ -6915,7 +6921,7 @@ impl ::prost::Name for ChangesRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ChangesResponse {
-    /// In the order of their revisions.
+    /// The changes, in the order of their revisions.
     #[prost(message, repeated, tag = "1")]
     pub changes: ::prost::alloc::vec::Vec<Change>,
     /// Where the next request continues.

@@ -2,6 +2,7 @@
 //! compiler for protocols.
 
 mod bounds;
+mod python;
 mod schema;
 mod table;
 
@@ -33,12 +34,15 @@ pub fn files() -> Result<Files, Box<dyn Error>> {
     let descriptors = protox::compile(protos, [api.join("proto")])?;
     let pool = DescriptorPool::from_file_descriptor_set(descriptors.clone())?;
     let rust = |code: String| format!("//! {ORIGIN}\n\n{code}").into_bytes();
+    let py = |code: String| format!("\"\"\"{ORIGIN}\"\"\"\n{code}").into_bytes();
     let messages = code(&descriptors)? + &client(&pool) + &bounds::constants(&pool);
     let files = [
         ("src/v1.rs", rust(messages)),
         ("../state/src/validate/v1.rs", rust(bounds::checks(&pool))),
         ("src/v1.descriptors", stripped(descriptors)),
         ("../server/src/protocol/v1.rs", rust(table::code(&pool))),
+        ("python/src/taskstore/v1.py", py(python::constants(&pool))),
+        ("python/src/taskstore/messages.py", py(python::types(&pool))),
     ];
     Ok(files.map(|(path, bytes)| (api.join(path), bytes)).into())
 }

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import json
+import pickle
 import urllib.request
+from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from taskstore import QueueRules, QueueStats
+from taskstore import QueueRules, QueueStats, Record, Task
 from taskstore.task import TaskOptions
-from taskstore.wire import LENGTHS, STARTS
+from taskstore.v1 import LENGTHS, STARTS
 
 if TYPE_CHECKING:
     from conftest import Member
@@ -34,3 +36,36 @@ def test_every_field_of_the_store_has_its_option(
         fields = json.load(answer)["components"]["schemas"][message]["properties"].keys()
     names = {field: name for name, field in (LENGTHS | STARTS).items()}
     assert {names.get(field, field) for field in fields} == set(known.__annotations__) | others
+
+
+def test_a_task_is_read_from_a_store_with_fewer_or_more_fields() -> None:
+    body = {
+        "id": "a",
+        "queue": "mail",
+        "namespace": "default",
+        "state": "RUNNING",
+        "content_type": "application/json",
+        "payload": "WzFd",
+        "lease_ms": 1_500,
+        "created_ms": 86_400_000,
+        "revision": "7",
+        "of_a_later_version": 1,
+    }
+    task = Task.read(body)
+    assert task == Task(
+        id="a",
+        queue="mail",
+        content_type="application/json",
+        payload=[1],
+        lease=1.5,
+        created=datetime(1970, 1, 2, tzinfo=timezone.utc),
+        revision=7,
+    )
+    # Handlers in other processes get tasks in this form.
+    assert pickle.loads(pickle.dumps(task)) == task  # noqa: S301
+
+
+@pytest.mark.parametrize(("made", "given"), [(Task, {"id": "a"}), (Record, {"key": "a", "value": b""})])
+def test_tasks_and_records_cannot_be_made_without_their_first_fields(made: Any, given: Any) -> None:
+    with pytest.raises(TypeError, match="missing 1 required"):
+        made(**given)

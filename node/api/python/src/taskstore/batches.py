@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import TYPE_CHECKING, NamedTuple
 
+from .v1 import CREATE_BATCH_TASKS_MAX
+
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
     from .task import NewTask
 
-ITEMS_MAX = 1_000
 BYTES_MAX = 3 << 20
 
 
@@ -20,7 +21,7 @@ def batches(groups: Iterable[Sequence[int]], sizes: Sequence[int]) -> Iterator[l
     size = 0
     for group in groups:
         more = sum(sizes[item] for item in group)
-        if batch and (len(batch) + len(group) > ITEMS_MAX or size + more > BYTES_MAX):
+        if batch and (len(batch) + len(group) > CREATE_BATCH_TASKS_MAX or size + more > BYTES_MAX):
             yield batch
             batch, size = [], 0
         batch += group

@@ -8,10 +8,11 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal, TypeVar
 from urllib.parse import quote
 
-from .batches import ITEMS_MAX, Creates, batches
+from .batches import Creates, batches
 from .errors import BatchError, DuplicateError, StoreError, TaskFailedError, TaskNotFoundError, error_of
 from .requests import WAIT_SECONDS_MAX, Call, Requests
 from .task import Complete, Created, Failure, NewTask, Outcome, Release, Task, TaskOptions
+from .v1 import ACT_IDS_MAX
 from .wire import Seconds, end_of, milliseconds, new_id, unix_ms
 
 if TYPE_CHECKING:
@@ -72,8 +73,8 @@ class TaskCalls(Requests):
                 yield from send([item])
         # Another id in the answer is that of a task with the same unique key, which was never held.
         held = [item for item in held if isinstance(one := results[item], Created) and one.id == new[item].id]
-        for start in range(0, len(held), ITEMS_MAX):
-            items = held[start : start + ITEMS_MAX]
+        for start in range(0, len(held), ACT_IDS_MAX):
+            items = held[start : start + ACT_IDS_MAX]
             answer = yield from self._post(
                 "/tasks:act", {"action": "RUN", "ids": [new[item].id for item in items]}
             )
@@ -107,7 +108,7 @@ class TaskCalls(Requests):
     ) -> Flow[list[Task]]:
         """Lease tasks of the first queue that has any. There may be none.
 
-        Wait so long for a first one, a minute at most.
+        Wait up to `wait` for a first one, a minute at most.
         """
         body: dict[str, object] = {
             "queues": _words(queues),
@@ -210,7 +211,7 @@ class TaskCalls(Requests):
         With `labels`, tasks match that have all of them.
 
         Without `states`, only discarded ones are run. With `since`, only tasks match that were finished later
-        than this time, or than so many seconds ago.
+        than this time, or within this number of seconds before now.
         """
         chosen: dict[str, object] = {"queue": queue, "states": _words(states), "kind": kind}
         if labels:
@@ -226,7 +227,7 @@ class TaskCalls(Requests):
 
     @Call
     def get(self, task_id: str, *, wait: Seconds = 0) -> Flow[Task]:
-        """Return a task with its payload and result. Wait so long, a minute at most, until it is finished.
+        """Return a task with its payload and result. Wait up to `wait`, a minute at most, for its end.
 
         A completed task has no payload any more.
         """

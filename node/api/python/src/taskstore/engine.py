@@ -26,6 +26,7 @@ from .outbox import TEMPORARY, Outbox
 from .reserve import WAIT_SECONDS, Reserve
 from .settles import LOST, REST_SECONDS, Settles
 from .task import Complete, Outcome, Release, Task
+from .v1 import CLAIM_TASKS_MAX
 from .wire import new_id
 
 if TYPE_CHECKING:
@@ -38,8 +39,6 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("taskstore")
 
-TASKS_MAX = 1_000
-"""Limit for one claim. The next one gets more."""
 LAST_CLAIM_SECONDS = 0.25
 """How long a stop waits for the answer of a claim. An answer with tasks comes sooner."""
 CLEANUP_SECONDS = 2.0
@@ -140,7 +139,7 @@ class Engine:
         """Claim as many tasks as there are free places, again and again."""
         claim_id = new_id()
         while not self._stop.done():
-            room = min(self._room(), TASKS_MAX)
+            room = min(self._room(), CLAIM_TASKS_MAX)
             if not room:
                 self._has_room.clear()
                 await self._has_room.wait()

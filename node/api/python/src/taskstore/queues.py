@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, TypedDict, cast
+from typing import TYPE_CHECKING, Any, cast
 from urllib.parse import quote
 
+from .messages import QueueRules as QueueRules  # noqa: TC001
+from .messages import QueueStats as QueueStats  # noqa: TC001
 from .requests import Call, Requests
-from .wire import Seconds, to_fields, to_options
+from .wire import to_fields, to_options
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -15,53 +17,6 @@ if TYPE_CHECKING:
     from typing_extensions import Unpack
 
     from .attempts import Flow
-
-
-class QueueRules(TypedDict, total=False):
-    """What a queue does with its tasks. The value 0 stands for the store's default."""
-
-    attempts_max: int
-    """Failures after which a task is discarded, for tasks that name no number themselves."""
-    crashes_max: int
-    """Leases of a task that may run out before it is discarded."""
-    retry_first: Seconds
-    """The wait after a first failure. It doubles with each further one."""
-    retry_max: Seconds
-    """The longest such wait."""
-    running_max: int
-    """Tasks that run at a time."""
-    group_running_max: int
-    """Tasks of one group that run at a time."""
-    starts_max: int
-    """Tasks that start within `starts_per`."""
-    starts_per: Seconds
-    keep: Seconds
-    """How long completed tasks are kept."""
-    keep_tasks: int
-    """How many completed tasks are kept."""
-    ordered: bool
-    """The tasks of a group run one by one, in the order of their creation. A failed one keeps its place."""
-
-
-class QueueStats(TypedDict):
-    """How many tasks of a queue are in each state, and what has happened since the queue exists."""
-
-    pending: int
-    scheduled: int
-    available: int
-    running: int
-    retryable: int
-    completed: int
-    discarded: int
-    cancelled: int
-    created_total: int
-    completed_total: int
-    failed_total: int
-    abandoned_total: int
-    discarded_total: int
-    payload_bytes: int
-    oldest_available_ms: int
-    """For how long a worker could have had the task that has been available longest."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

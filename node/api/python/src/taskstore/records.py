@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 import json
 import time
 from dataclasses import dataclass
@@ -10,13 +9,13 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
 from urllib.parse import quote
 
 from .errors import ConflictError, LeaseLostError
+from .messages import RecordFields
 from .requests import WAIT_SECONDS_MAX, Call, Requests
 from .task import NewTask, Outcome, Task
-from .wire import Seconds, encode, end_of, milliseconds, moment, new_id, to_base64
+from .wire import Seconds, encode, end_of, milliseconds, new_id, to_base64
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-    from datetime import datetime
+    from collections.abc import Sequence
 
     from .attempts import Flow
 
@@ -25,30 +24,12 @@ LEASE_SECONDS = 30.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Record:
+class Record(RecordFields):
     """A value under a key. It has a holder while somebody has a lease on it."""
 
     key: str
     value: bytes
     revision: int
-    expires: datetime | None = None
-    holder: str = ""
-    lease_token: int = 0
-    lease: float = 0.0
-    """What was left of the lease, in seconds."""
-
-    @classmethod
-    def read(cls, body: Mapping[str, Any]) -> Record:
-        """Read the JSON form of a record."""
-        return cls(
-            key=body["key"],
-            value=base64.b64decode(body["value"]),
-            revision=int(body["revision"]),
-            expires=moment(body["expires_ms"]),
-            holder=body["holder"],
-            lease_token=int(body["lease_token"]),
-            lease=body["lease_ms"] / 1_000,
-        )
 
     @property
     def json(self) -> Any:
@@ -276,7 +257,7 @@ class RecordCalls(Requests):
     ) -> Flow[Lease]:
         """Take the lease on a record, which need not exist. `lock` extends and releases it, too.
 
-        Wait so long for it, or for as long as it takes if that is None; then raise `ConflictError`.
+        Wait up to `wait` for the lease, or without end if that is None; then raise `ConflictError`.
         """
         return (yield from self._take(key, holder=holder, lease=lease, wait=wait, drop=drop))[0]
 
@@ -311,7 +292,7 @@ class RecordCalls(Requests):
     ) -> Flow[float]:
         """Let the lease on a record begin anew. Return its length in seconds.
 
-        Try for so long, if that is shorter than the deadline of the store.
+        Try for `deadline`, if that is shorter than the deadline of the store.
         """
         body = {"lease_token": str(lease.token), "lease_ms": milliseconds(length)}
         path = f"/records/{quote(lease.key, safe='')}:extend"
@@ -332,7 +313,7 @@ class RecordCalls(Requests):
 
     @Call
     def changes(self, after: Position, *, wait: Seconds = 0) -> Flow[tuple[list[Change], Position]]:
-        """Return what has changed since a position, and the next one. Wait so long for a first change."""
+        """Return what has changed since a position, and the next one. Wait up to `wait` for a change."""
         body = {"prefix": after.prefix, "after_revision": str(after.revision), "after_key": after.key}
         answer = yield from self._post("/records:changes", body, wait=wait)
         changes = [Change(Record.read(one["record"]), one["removed"]) for one in answer["changes"]]

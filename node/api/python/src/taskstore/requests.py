@@ -10,6 +10,7 @@ from urllib.parse import quote
 from .attempts import Flow, Members, Request
 from .errors import StoreError
 from .tracing import may_refuse_trace, untraced
+from .v1 import CLAIM_WAIT_MS_MAX, LIST_PAGE_SIZE_MAX
 from .wire import Seconds, milliseconds
 
 if TYPE_CHECKING:
@@ -21,9 +22,8 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 T = TypeVar("T")
 
-PAGE_MAX = 1_000
-WAIT_SECONDS_MAX = 60.0
-"""The store waits so long at most. A longer wait takes several requests."""
+WAIT_SECONDS_MAX = CLAIM_WAIT_MS_MAX / 1_000
+"""The longest wait of one request. A longer wait takes several requests."""
 
 
 class Call(Generic[P, T]):
@@ -91,7 +91,8 @@ class Requests:
         """Return the first items of a list, or all without a limit."""
         found: list[Any] = []
         while limit is None or len(found) < limit:
-            query["page_size"] = PAGE_MAX if limit is None else min(PAGE_MAX, limit - len(found))
+            left = LIST_PAGE_SIZE_MAX if limit is None else limit - len(found)
+            query["page_size"] = min(LIST_PAGE_SIZE_MAX, left)
             page = yield from self._get(path, query)
             found += page[name]
             if not page["next_page_token"]:

@@ -7,7 +7,9 @@ import json
 import os
 import time
 from datetime import datetime, timedelta, timezone
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
+
+from .v1 import LENGTHS, STARTS
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -19,17 +21,13 @@ _to_json, _to_ascii = (
 )
 
 Seconds: TypeAlias = float | timedelta
-LENGTHS = {
-    "keep": "keep_ms",
-    "lease": "lease_ms",
-    "retry_first": "retry_ms_first",
-    "retry_max": "retry_ms_max",
-    "run_max": "run_ms_max",
-    "starts_per": "starts_per_ms",
-}
-"""Options that are lengths of time, with the fields that have their milliseconds."""
-STARTS = {"start": "not_before_ms", "start_by": "start_by_ms"}
-"""Options that are a moment or a delay, with the fields that have their Unix time in milliseconds."""
+
+
+class FailedAttempt(NamedTuple):
+    """When an attempt failed, and why."""
+
+    time: datetime
+    message: str
 
 
 def encode(value: object) -> bytes:
@@ -108,6 +106,11 @@ def unix_ms(when: datetime | Seconds) -> int:
 def moment(ms: int) -> datetime | None:
     """Return the time that the store gave, or None for 0."""
     return datetime.fromtimestamp(ms / 1_000, timezone.utc) if ms else None
+
+
+def failed_attempts(errors: list[Any]) -> list[FailedAttempt]:
+    """Read the JSON form of the errors of a task."""
+    return [FailedAttempt(when, error["message"]) for error in errors if (when := moment(error["failed_ms"]))]
 
 
 def new_id() -> str:

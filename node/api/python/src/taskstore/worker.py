@@ -20,6 +20,7 @@ from .processes import Processes
 from .runners import Handler, Threads, run_on_loop
 from .store import AsyncStore, Store
 from .turns import Turns
+from .v1 import CLAIM_QUEUES_MAX, CLAIM_WORKER_BYTES_MAX
 from .wire import Seconds, milliseconds
 
 if TYPE_CHECKING:
@@ -31,8 +32,6 @@ if TYPE_CHECKING:
 
 H = TypeVar("H", bound=Handler)
 
-QUEUES_MAX = 16
-NAME_BYTES_MAX = 64
 DEADLINE_SECONDS = 5.0
 """How long a request is tried again before the worker thinks anew about what it needs."""
 
@@ -61,7 +60,7 @@ class Worker:
     ) -> None:
         self._settings = (store or Store()).settings
         self._processes = processes
-        shown = (name or socket.gethostname()).encode()[:NAME_BYTES_MAX].decode(errors="ignore")
+        shown = (name or socket.gethostname()).encode()[:CLAIM_WORKER_BYTES_MAX].decode(errors="ignore")
         self._options = Options(
             concurrency=concurrency or ((os.cpu_count() or 1) if processes else 10),
             lease=milliseconds(lease) / 1_000,
@@ -86,8 +85,8 @@ class Worker:
             if queue in self._handlers:
                 message = f"the queue {queue} has a handler already"
                 raise ValueError(message)
-            if len(self._handlers) == QUEUES_MAX:
-                message = f"a worker has at most {QUEUES_MAX} queues"
+            if len(self._handlers) == CLAIM_QUEUES_MAX:
+                message = f"a worker has at most {CLAIM_QUEUES_MAX} queues"
                 raise ValueError(message)
             self._handlers[queue] = function
             self._weights[queue] = weight

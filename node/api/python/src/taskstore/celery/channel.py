@@ -13,6 +13,7 @@ from kombu.transport.base import to_rabbitmq_queue_arguments
 
 from taskstore.names import store_queue
 from taskstore.task import Complete, NewTask
+from taskstore.v1 import NEW_TASK_KIND_BYTES_MAX
 from taskstore.wire import new_id
 
 from .bindings import Binding, bind, bindings, expiry
@@ -28,7 +29,6 @@ if TYPE_CHECKING:
 
 WAITING = ("AVAILABLE", "SCHEDULED", "RETRYABLE")
 """States of tasks that no worker has."""
-KIND_BYTES_MAX = 128
 CELERY_ID_BYTES_MAX = 90
 """Longer ids of Celery leave no room for the part that makes them unique."""
 
@@ -163,7 +163,7 @@ class Channel(virtual.Channel):
         headers = message.get("headers") or {}
         return {
             "id": _task_id(headers.get("id")),
-            "kind": _printable(headers.get("task"), KIND_BYTES_MAX),
+            "kind": _printable(headers.get("task"), NEW_TASK_KIND_BYTES_MAX),
             "priority": self._get_message_priority(message, reverse=self.highest_first),
         }
 

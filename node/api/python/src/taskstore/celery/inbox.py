@@ -18,6 +18,7 @@ from taskstore.records import Create, Settle
 from taskstore.reserve import Reserve
 from taskstore.settles import LOST, REST_SECONDS, Settles
 from taskstore.task import Complete, Failure, NewTask, Outcome, Release, Task
+from taskstore.v1 import CLAIM_QUEUES_MAX
 from taskstore.wire import new_id
 
 from .clients import background, background_store
@@ -33,9 +34,8 @@ log = logging.getLogger("taskstore")
 
 WAIT_SECONDS = 20.0
 """How long one claim waits for a task."""
-QUEUES_MAX = 16
-"""Queues of one claim. With more of them, claims take turns and wait for less time."""
 TURN_SECONDS = 0.5
+"""How long a claim waits where claims take turns, because there are more queues than one may name."""
 TASKS_MAX = 100
 """Tasks of one claim for a consumer without a prefetch limit."""
 LOOK_SECONDS = 0.25
@@ -68,7 +68,7 @@ class Inbox:
         self._limit = 0
         self._held: dict[str, Task] = {}
         self._reserve: Reserve[Task] = Reserve()
-        """Those of them that the consumer does not have yet, because of its prefetch limit."""
+        """The claimed tasks that the consumer does not have yet, because of its prefetch limit."""
         self._returning: asyncio.Task[None] | None = None
         self._is_used: Callable[[str], bool] | None = None
         self._settles = Settles(self._store)
@@ -90,7 +90,7 @@ class Inbox:
         self._do(self._consume(list(queues)))
 
     def limit(self, count: int) -> None:
-        """Have so many tasks at a time. 0 stands for no limit."""
+        """Limit the tasks that are held at a time. 0 stands for no limit."""
         self._limit = count
         self._later(self._room.set)
 
@@ -180,8 +180,10 @@ class Inbox:
                 await self._room.wait()
                 continue
             if self._open_claim is None:
-                self._open_claim = Claim(new_id(), list(self._queues)[:QUEUES_MAX], min(room, TASKS_MAX))
-            wait = WAIT_SECONDS if len(self._queues) <= QUEUES_MAX else TURN_SECONDS
+                self._open_claim = Claim(
+                    new_id(), list(self._queues)[:CLAIM_QUEUES_MAX], min(room, TASKS_MAX)
+                )
+            wait = WAIT_SECONDS if len(self._queues) <= CLAIM_QUEUES_MAX else TURN_SECONDS
             claim, sent = self._open_claim, time.monotonic()
             try:
                 tasks = await self._claim(claim, wait)
@@ -192,7 +194,7 @@ class Inbox:
                 continue
             self._open_claim = None
             # The store takes tasks of the first queue that has any, so each is the first one in turn.
-            self._queues.rotate(-1 if wait == WAIT_SECONDS else -QUEUES_MAX)
+            self._queues.rotate(-1 if wait == WAIT_SECONDS else -CLAIM_QUEUES_MAX)
             for task in tasks:
                 self._hold(task)
             self._reserve.add(tasks, claim.tasks_max, sent, self._lease)

@@ -14,6 +14,7 @@ from django.utils import timezone
 from django.utils.json import normalize_json
 
 from taskstore.task import Failure, Release
+from taskstore.v1 import COMPLETE_RESULT_BYTES_MAX
 
 from .backend import described
 
@@ -24,7 +25,6 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("taskstore")
 
-RESULT_BYTES_MAX = 64 << 10
 TRACEBACK_CHARACTERS_MAX = 3_500
 """The end of a traceback says most, and the store keeps 4,096 bytes."""
 
@@ -65,7 +65,7 @@ def run(backend: Backend, worker: str, stored: Task) -> dict[str, Any]:
     kept = {**described(result.task), "value": value, "started": started.isoformat(), "worker": worker}
     arguments = {"args": result.args, "kwargs": result.kwargs}
     # The value is worth more than the arguments if there is no room for both.
-    fits = len(json.dumps({**kept, **arguments}).encode()) < RESULT_BYTES_MAX
+    fits = len(json.dumps({**kept, **arguments}).encode()) < COMPLETE_RESULT_BYTES_MAX
     return {**kept, **(arguments if fits else {"args": [], "kwargs": {}})}
 
 
