@@ -3444,7 +3444,7 @@ impl ::prost::Name for ClaimedTask {
 pub struct Lease {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// Percent-encoded in a path.
+    /// Id of the task. In a path of HTTP it is percent-encoded.
     #[prost(string, tag = "2")]
     pub id: ::prost::alloc::string::String,
     /// The token that the claim has returned.
@@ -3837,7 +3837,7 @@ impl ::prost::Name for ActResult {
 pub struct GetRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// Percent-encoded in a path.
+    /// Id of the task. In a path of HTTP it is percent-encoded.
     #[prost(string, tag = "2")]
     pub id: ::prost::alloc::string::String,
     #[prost(enumeration = "View", tag = "3")]
@@ -3924,6 +3924,7 @@ impl ::prost::Name for ListResponse {
 pub struct QueueStatsRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
+    /// Name of the queue.
     #[prost(string, tag = "2")]
     pub queue: ::prost::alloc::string::String,
     /// When set, the member that is asked answers by itself, as soon as it has applied this revision. Otherwise
@@ -5844,6 +5845,7 @@ impl ::prost::Name for Queue {
 pub struct GetQueueRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
+    /// Name of the queue.
     #[prost(string, tag = "2")]
     pub queue: ::prost::alloc::string::String,
 }
@@ -7526,6 +7528,7 @@ impl ::prost::Name for Schedule {
 pub struct GetScheduleRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
+    /// Name of the schedule.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
 }
@@ -7582,6 +7585,7 @@ impl ::prost::Name for SetScheduleRequest {
 pub struct DeleteScheduleRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
+    /// Name of the schedule.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
 }

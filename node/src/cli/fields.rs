@@ -1,5 +1,5 @@
-//! The fields of a message as options of the command line, named and described as in the protocol. So a new field is there
-//! by itself.
+//! The fields of a message as options of the command line, named and described as in the protocol. A new field needs no
+//! code here.
 
 use std::marker::PhantomData;
 
@@ -10,6 +10,7 @@ use clap::error::Error;
 use clap::{Arg, ArgAction, ArgMatches, Command, FromArgMatches};
 use prost::{Message, Name};
 use serde_json::Value;
+use taskstore_api::Method;
 
 use super::setting::{Setting, Values, message};
 use server::json::read_parameters;
@@ -26,6 +27,19 @@ pub trait Options: Clone + Send + Sync + 'static {
     const NEEDED: Option<&str> = None;
     /// Whether names and values are those of files: `--keep 2d` instead of `--keep-ms 172800000`.
     const AS_IN_FILES: bool = false;
+}
+
+/// The options of a command that makes one call. The ids and names that the call is about are given by their place.
+pub type Request<Q> = Fields<Call<Q>>;
+
+#[derive(Debug, Clone)]
+pub struct Call<Q>(PhantomData<Q>);
+
+impl<Q: Method + Name> Options for Call<Q> {
+    type Of = Q;
+    const PLACES: &[&str] = &["id", "name", "queue", "queues"];
+    /// `key` names the lease of a record, and `--full` sets the view.
+    const WITHOUT: &[&str] = &["key", "view", "min_revision"];
 }
 
 /// What a command line says about the fields of a message.

@@ -36,11 +36,7 @@ pub async fn act(store: &Session, action: Action) -> anyhow::Result<()> {
             let queues = |page: v1::ListQueuesResponse| page.queues;
             store.list(request, queues, &what, print).await?;
         }
-        Action::Show { queue } => {
-            let namespace = namespace();
-            let request = v1::GetQueueRequest { namespace, queue };
-            store.ask(request, print).await?;
-        }
+        Action::Show(it) => store.ask(it.message(&store.namespace)?, print).await?,
         Action::Set(set) => {
             let wanted = Wanted(set.rules.given);
             let (after, changes) = wanted.apply(store, &set.queue, false).await?;

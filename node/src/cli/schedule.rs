@@ -18,14 +18,13 @@ pub async fn act(store: &Session, action: Action) -> anyhow::Result<()> {
     let print = |schedule: &v1::Schedule| println!("{}", line(schedule));
     match action {
         Action::Set(options) => store.ask(options.request(namespace)?, print).await?,
-        Action::Get { name } => {
-            let request = v1::GetScheduleRequest { namespace, name };
+        Action::Get(it) => {
             let print = |schedule: &v1::Schedule| {
                 print(schedule);
                 let task = fields(&schedule.task.clone().unwrap_or_default());
                 print_lines(&task.into_iter().filter(is_set).collect::<Vec<_>>());
             };
-            store.ask(request, print).await?;
+            store.ask(it.message(&namespace)?, print).await?;
         }
         Action::List => {
             let what = format!("schedules in {namespace}");
@@ -46,9 +45,9 @@ pub async fn act(store: &Session, action: Action) -> anyhow::Result<()> {
             };
             store.ask(request, print_created).await?;
         }
-        Action::Delete { name } => {
-            let deleted = name.clone();
-            let request = v1::DeleteScheduleRequest { namespace, name };
+        Action::Delete(it) => {
+            let request = it.message(&namespace)?;
+            let deleted = request.name.clone();
             let print = |answer: &v1::DeleteScheduleResponse| match answer.deleted {
                 true => println!("{deleted} deleted"),
                 false => eprintln!("there was no schedule {deleted}"),

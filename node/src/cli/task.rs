@@ -53,13 +53,11 @@ pub async fn act(store: &Session, action: Action) -> anyhow::Result<()> {
         Action::Run(on) => act_on(store, on, v1::Action::Run).await?,
         Action::Cancel(on) => act_on(store, on, v1::Action::Cancel).await?,
         Action::Delete(on) => act_on(store, on, v1::Action::Delete).await?,
-        Action::Get { id, full } => {
+        Action::Get { of, full } => {
             let view = view(full);
             let request = v1::GetRequest {
-                namespace: namespace.clone(),
-                id,
                 view: view.into(),
-                ..Default::default()
+                ..of.message(namespace)?
             };
             let task = client.get(request).await?;
             store.tell_in(view, &task, |task| print_task(task, full));
@@ -74,14 +72,9 @@ pub async fn act(store: &Session, action: Action) -> anyhow::Result<()> {
             let page = client.list(request).await?;
             store.tell_in(view, &page, |page| print_all(page, full, &of));
         }
-        Action::Stats { queue } => {
-            let request = v1::QueueStatsRequest {
-                namespace: namespace.clone(),
-                queue,
-                ..Default::default()
-            };
+        Action::Stats(it) => {
             let print = |stats: &v1::QueueStatsResponse| print_lines(&fields(stats));
-            store.ask(request, print).await?;
+            store.ask(it.message(namespace)?, print).await?;
         }
     }
     Ok(())

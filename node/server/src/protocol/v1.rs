@@ -152,13 +152,13 @@ pub static MESSAGES: &[Message] = &[
     ] },
     Message { name: "Lease", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "id", camel_name: "id", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Percent-encoded in a path." },
+        Field { name: "id", camel_name: "id", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Id of the task. In a path of HTTP it is percent-encoded." },
         Field { name: "lease_token", camel_name: "leaseToken", number: 3, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The token that the claim has returned." },
         Field { name: "key", camel_name: "key", number: 4, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The key of a leased record, instead of the id of a task." },
     ] },
     Message { name: "ExtendRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: Some(1), kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "id", camel_name: "id", number: 2, within: Some(1), kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Percent-encoded in a path." },
+        Field { name: "id", camel_name: "id", number: 2, within: Some(1), kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Id of the task. In a path of HTTP it is percent-encoded." },
         Field { name: "lease_token", camel_name: "leaseToken", number: 3, within: Some(1), kind: Kind::Token, is_list: false, is_optional: false, is_required: true, bounds: &[], about: "The token that the claim has returned." },
         Field { name: "key", camel_name: "key", number: 4, within: Some(1), kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The key of a leased record, instead of the id of a task." },
         Field { name: "lease_ms", camel_name: "leaseMs", number: 2, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[("maximum", 86400000)], about: "0 means as long as the lease was given for. 0, or 100 to 86,400,000 ms." },
@@ -169,14 +169,14 @@ pub static MESSAGES: &[Message] = &[
     ] },
     Message { name: "CompleteRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: Some(1), kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "id", camel_name: "id", number: 2, within: Some(1), kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Percent-encoded in a path." },
+        Field { name: "id", camel_name: "id", number: 2, within: Some(1), kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Id of the task. In a path of HTTP it is percent-encoded." },
         Field { name: "lease_token", camel_name: "leaseToken", number: 3, within: Some(1), kind: Kind::Token, is_list: false, is_optional: false, is_required: true, bounds: &[], about: "The token that the claim has returned." },
         Field { name: "key", camel_name: "key", number: 4, within: Some(1), kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The key of a leased record, instead of the id of a task." },
         Field { name: "result", camel_name: "result", number: 2, within: None, kind: Kind::Bytes { plain: "json" }, is_list: false, is_optional: false, is_required: false, bounds: &[("maxLength", 87384)], about: "What came of the task. The store keeps results in memory. At most 64 KiB." },
     ] },
     Message { name: "FailRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: Some(1), kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "id", camel_name: "id", number: 2, within: Some(1), kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Percent-encoded in a path." },
+        Field { name: "id", camel_name: "id", number: 2, within: Some(1), kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Id of the task. In a path of HTTP it is percent-encoded." },
         Field { name: "lease_token", camel_name: "leaseToken", number: 3, within: Some(1), kind: Kind::Token, is_list: false, is_optional: false, is_required: true, bounds: &[], about: "The token that the claim has returned." },
         Field { name: "key", camel_name: "key", number: 4, within: Some(1), kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The key of a leased record, instead of the id of a task." },
         Field { name: "error", camel_name: "error", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The store keeps 4,096 bytes: the start and the end of a longer text." },
@@ -185,7 +185,7 @@ pub static MESSAGES: &[Message] = &[
     ] },
     Message { name: "ReleaseRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: Some(1), kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "id", camel_name: "id", number: 2, within: Some(1), kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Percent-encoded in a path." },
+        Field { name: "id", camel_name: "id", number: 2, within: Some(1), kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Id of the task. In a path of HTTP it is percent-encoded." },
         Field { name: "lease_token", camel_name: "leaseToken", number: 3, within: Some(1), kind: Kind::Token, is_list: false, is_optional: false, is_required: true, bounds: &[], about: "The token that the claim has returned." },
         Field { name: "key", camel_name: "key", number: 4, within: Some(1), kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The key of a leased record, instead of the id of a task." },
         Field { name: "delay_ms", camel_name: "delayMs", number: 2, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[("maximum", 315360000000)], about: "Time until the task is available again. A delay counts as no attempt, either. At most 3,650 days." },
@@ -248,7 +248,7 @@ pub static MESSAGES: &[Message] = &[
     ] },
     Message { name: "GetRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "id", camel_name: "id", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Percent-encoded in a path." },
+        Field { name: "id", camel_name: "id", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Id of the task. In a path of HTTP it is percent-encoded." },
         Field { name: "view", camel_name: "view", number: 3, within: None, kind: Kind::Name(Names { of_enum: "VIEW_", values: &[("UNSPECIFIED", 0), ("BASIC", 1), ("FULL", 2)] }), is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "min_revision", camel_name: "minRevision", number: 4, within: None, kind: Kind::Token, is_list: false, is_optional: true, is_required: false, bounds: &[], about: "When set, the member that is asked answers by itself, as soon as it has applied this revision. Otherwise the leader answers with the newest state." },
         Field { name: "wait_ms", camel_name: "waitMs", number: 5, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[("maximum", 60000)], about: "How long the request waits until the task is finished. At most 60,000 ms." },
@@ -270,7 +270,7 @@ pub static MESSAGES: &[Message] = &[
     ] },
     Message { name: "QueueStatsRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "queue", camel_name: "queue", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "queue", camel_name: "queue", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Name of the queue." },
         Field { name: "min_revision", camel_name: "minRevision", number: 3, within: None, kind: Kind::Token, is_list: false, is_optional: true, is_required: false, bounds: &[], about: "When set, the member that is asked answers by itself, as soon as it has applied this revision. Otherwise the leader answers with the newest state." },
     ] },
     Message { name: "QueueStatsResponse", is_choice: false, about: "", fields: &[
@@ -355,7 +355,7 @@ pub static MESSAGES: &[Message] = &[
     ] },
     Message { name: "GetQueueRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "queue", camel_name: "queue", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "queue", camel_name: "queue", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Name of the queue." },
     ] },
     Message { name: "SetQueueRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
@@ -491,7 +491,7 @@ pub static MESSAGES: &[Message] = &[
     ] },
     Message { name: "GetScheduleRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "name", camel_name: "name", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "name", camel_name: "name", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Name of the schedule." },
     ] },
     Message { name: "SetScheduleRequest", is_choice: false, about: "Either cron or every_ms says when the schedule ticks. Each tick creates a task. Of the ticks that a store without a leader or without room has missed, the first is made up for.", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
@@ -505,7 +505,7 @@ pub static MESSAGES: &[Message] = &[
     ] },
     Message { name: "DeleteScheduleRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "name", camel_name: "name", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "name", camel_name: "name", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Name of the schedule." },
     ] },
     Message { name: "DeleteScheduleResponse", is_choice: false, about: "", fields: &[
         Field { name: "deleted", camel_name: "deleted", number: 1, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Whether there was such a schedule." },

@@ -3,7 +3,7 @@
 use clap::{ArgGroup, Args, Subcommand};
 use taskstore_api::v1;
 
-use crate::cli::fields::{Fields, Options, names};
+use crate::cli::fields::{Fields, Options, Request, names};
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum Action {
@@ -14,10 +14,7 @@ pub enum Action {
         prefix: String,
     },
     /// Shows the rules of a queue and counts its tasks.
-    Show {
-        /// Name of the queue.
-        queue: String,
-    },
+    Show(Request<v1::GetQueueRequest>),
     /// Changes the rules that are named, and leaves all others alone.
     Set(Set),
     /// Gives no more tasks to workers. Running tasks go on, and new ones are accepted.

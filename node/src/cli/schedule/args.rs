@@ -6,7 +6,7 @@ use clap::{ArgGroup, Args, Subcommand};
 use taskstore_api::v1;
 
 use crate::cli::duration::{self, ms};
-use crate::cli::fields::{Fields, Options};
+use crate::cli::fields::{Fields, Options, Request};
 use crate::cli::task::Payload;
 
 #[derive(Debug, Clone, Subcommand)]
@@ -14,10 +14,7 @@ pub enum Action {
     /// Creates a schedule, or changes all of it. Each tick creates a task.
     Set(Box<Set>),
     /// Shows a schedule with its next tick, and what its tasks are.
-    Get {
-        /// Name of the schedule.
-        name: String,
-    },
+    Get(Request<v1::GetScheduleRequest>),
     /// Shows all schedules of the namespace.
     List,
     /// Creates a task of a schedule now. The schedule goes on as before, and may be paused.
@@ -26,10 +23,7 @@ pub enum Action {
         name: String,
     },
     /// Deletes a schedule, if there is one. Tasks that it has created stay.
-    Delete {
-        /// Name of the schedule.
-        name: String,
-    },
+    Delete(Request<v1::DeleteScheduleRequest>),
 }
 
 #[derive(Debug, Clone, Args)]

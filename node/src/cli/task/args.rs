@@ -1,32 +1,30 @@
 //! The arguments of `taskstore task`, and the values that they describe.
 
 use std::io::Read;
-use std::marker::PhantomData;
 use std::path::PathBuf;
 
 use anyhow::Context;
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use jiff::{Span, Timestamp, Zoned};
-use prost::Name;
-use taskstore_api::{Method, v1};
+use taskstore_api::v1;
 
-use crate::cli::fields::{Fields, Options, names};
+use crate::cli::fields::{Fields, Options, Request, names};
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum Action {
     /// Creates a task. The same again, with its id, creates no second task.
     Create(Create),
     /// Claims tasks: they are leased to you until you settle them or the lease runs out.
-    Claim(Fields<v1::ClaimRequest>),
+    Claim(Request<v1::ClaimRequest>),
     /// Settles a claimed task as done.
-    Complete(Fields<OnLease<v1::CompleteRequest>>),
+    Complete(Request<v1::CompleteRequest>),
     /// Settles a claimed task as failed. It is tried again unless this was its last attempt.
-    Fail(Fields<OnLease<v1::FailRequest>>),
+    Fail(Request<v1::FailRequest>),
     /// Gives a claimed task back untouched, now or for later.
-    Release(Fields<OnLease<v1::ReleaseRequest>>),
+    Release(Request<v1::ReleaseRequest>),
     /// Starts the lease of a claimed task anew.
-    Extend(Fields<OnLease<v1::ExtendRequest>>),
+    Extend(Request<v1::ExtendRequest>),
     /// Runs tasks now. A discarded or cancelled one starts anew with all its attempts.
     Run(Targets),
     /// Keeps tasks from running. A worker that has one loses its lease.
@@ -35,8 +33,8 @@ pub enum Action {
     Delete(Targets),
     /// Shows a task.
     Get {
-        /// Id of the task.
-        id: String,
+        #[command(flatten)]
+        of: Request<v1::GetRequest>,
         /// Also shows the payload and the result.
         #[arg(long)]
         full: bool,
@@ -44,16 +42,13 @@ pub enum Action {
     /// Shows the tasks of a queue.
     List {
         #[command(flatten)]
-        of: Fields<v1::ListRequest>,
+        of: Request<v1::ListRequest>,
         /// Also shows payloads and results.
         #[arg(long)]
         full: bool,
     },
     /// Counts the tasks of a queue.
-    Stats {
-        /// Name of the queue.
-        queue: String,
-    },
+    Stats(Request<v1::QueueStatsRequest>),
 }
 
 /// Tasks by their ids, or all that match.
@@ -104,28 +99,6 @@ pub struct Payload {
 impl Options for v1::NewTask {
     type Of = Self;
     const WITHOUT: &[&str] = &["payload"];
-}
-
-impl Options for v1::ClaimRequest {
-    type Of = Self;
-    const PLACES: &[&str] = &["queues"];
-}
-
-/// A request about a claimed task.
-#[derive(Debug, Clone)]
-pub struct OnLease<Q>(PhantomData<Q>);
-
-impl<Q: Method + Name> Options for OnLease<Q> {
-    type Of = Q;
-    const PLACES: &[&str] = &["id"];
-    /// A lease names a task by its id, and a record by its key.
-    const WITHOUT: &[&str] = &["key"];
-}
-
-impl Options for v1::ListRequest {
-    type Of = Self;
-    const PLACES: &[&str] = &["queue"];
-    const WITHOUT: &[&str] = &["view", "min_revision"];
 }
 
 impl Options for v1::Filter {
