@@ -14,6 +14,7 @@ pub mod apply;
 pub mod backup;
 pub mod bench;
 mod bytes;
+mod columns;
 pub mod dev;
 pub mod drill;
 mod duration;

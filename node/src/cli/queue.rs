@@ -8,7 +8,7 @@ use taskstore_api::v1;
 pub use self::args::Action;
 use self::wanted::set_values;
 pub use self::wanted::{Wanted, check, queue_settings};
-use super::shown::{fields, print_lines, print_table};
+use super::shown::{fields, print_lines};
 use super::store::{PAGE_SIZE, Session};
 
 const COLUMNS: [&str; 5] = [
@@ -23,7 +23,7 @@ const COLUMNS: [&str; 5] = [
 pub async fn act(store: &Session, action: Action) -> anyhow::Result<()> {
     let namespace = || store.namespace.clone();
     match action {
-        Action::List { prefix } => {
+        Action::List { prefix, columns } => {
             let what = format!("queues in {}/{prefix}", store.namespace);
             let request = v1::ListQueuesRequest {
                 namespace: namespace(),
@@ -31,8 +31,7 @@ pub async fn act(store: &Session, action: Action) -> anyhow::Result<()> {
                 page_size: PAGE_SIZE,
                 ..Default::default()
             };
-            let print =
-                |queues: &[v1::ListedQueue]| print_table(queues.iter().map(fields), &COLUMNS);
+            let print = |queues: &[v1::ListedQueue]| columns.print(queues, &COLUMNS);
             let queues = |page: v1::ListQueuesResponse| page.queues;
             store.list(request, queues, &what, print).await?;
         }

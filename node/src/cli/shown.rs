@@ -81,14 +81,17 @@ pub fn print_table(rows: impl IntoIterator<Item = Vec<Line>>, columns: &[&str]) 
     lines.iter().for_each(|line| println!("{line}"));
 }
 
+/// Returns the text of a field, which is empty in a row without that field.
+pub fn cell<'a>(row: &'a [Line], column: &str) -> &'a str {
+    let found = row.iter().find(|(name, _)| name == column);
+    found.map_or("", |(_, text)| text)
+}
+
 fn table(rows: impl IntoIterator<Item = Vec<Line>>, columns: &[&str]) -> Vec<String> {
     let rows: Vec<Vec<Line>> = rows.into_iter().collect();
     let mut lines = vec![String::new(); rows.len() + 1];
     for column in columns {
-        let cells = rows.iter().map(|row| {
-            let found = row.iter().find(|(name, _)| name == column);
-            found.map_or("", |(_, text)| text.as_str())
-        });
+        let cells = rows.iter().map(|row| cell(row, column));
         if cells.clone().all(str::is_empty) {
             continue;
         }

@@ -62,7 +62,7 @@ pub async fn act(store: &Session, action: Action) -> anyhow::Result<()> {
             let task = client.get(request).await?;
             store.tell_in(view, &task, |task| print_task(task, full));
         }
-        Action::List { of, full } => {
+        Action::List { of, columns, full } => {
             let view = view(full);
             let request = v1::ListRequest {
                 view: view.into(),
@@ -70,7 +70,7 @@ pub async fn act(store: &Session, action: Action) -> anyhow::Result<()> {
             };
             let of = format!("{namespace}/{}", request.queue);
             let page = client.list(request).await?;
-            store.tell_in(view, &page, |page| print_all(page, full, &of));
+            store.tell_in(view, &page, |page| print_all(page, &columns, full, &of));
         }
         Action::Stats(it) => {
             let print = |stats: &v1::QueueStatsResponse| print_lines(&fields(stats));

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::Args;
 use taskstore_api::{CallError, v1};
 
-use super::shown::{fields, print_table};
+use super::columns::Columns;
 use super::store::{Common, PAGE_SIZE, Session};
 
 #[derive(Debug, Clone, Args)]
@@ -15,16 +15,22 @@ pub struct WorkersArgs {
     /// Looks only at queues whose names begin with this.
     #[arg(default_value = "", hide_default_value = true)]
     pub prefix: String,
+    #[command(flatten)]
+    pub columns: Columns<v1::Task>,
 }
 
 /// Prints all running tasks by their workers. The exit code is 1 if the store refuses.
 pub async fn run(args: WorkersArgs) -> anyhow::Result<ExitCode> {
     let store = args.common.session().await?;
-    let done = show(&store, args.prefix).await;
+    let done = show(&store, args.prefix, &args.columns).await;
     store.ended(done.map_err(Into::into))
 }
 
-async fn show(store: &Session, prefix: String) -> Result<(), CallError> {
+async fn show(
+    store: &Session,
+    prefix: String,
+    columns: &Columns<v1::Task>,
+) -> Result<(), CallError> {
     let all = v1::ListQueuesRequest {
         namespace: store.namespace.clone(),
         prefix,
@@ -57,7 +63,7 @@ async fn show(store: &Session, prefix: String) -> Result<(), CallError> {
     store.tell_in(v1::View::Basic, &found, |found| {
         match found.tasks.is_empty() {
             true => eprintln!("no worker has a task"),
-            false => print_table(found.tasks.iter().map(fields), &["worker", "queue", "id"]),
+            false => columns.print(&found.tasks, &["worker", "queue", "id"]),
         }
     });
     Ok(())

@@ -3,6 +3,7 @@
 use clap::{ArgGroup, Args, Subcommand};
 use taskstore_api::v1;
 
+use crate::cli::columns::Columns;
 use crate::cli::fields::{Fields, Options, Request, names};
 
 #[derive(Debug, Clone, Subcommand)]
@@ -12,6 +13,8 @@ pub enum Action {
         /// Lists only queues whose names begin with this.
         #[arg(default_value = "", hide_default_value = true)]
         prefix: String,
+        #[command(flatten)]
+        columns: Columns<v1::ListedQueue>,
     },
     /// Shows the rules of a queue and counts its tasks.
     Show(Request<v1::GetQueueRequest>),

@@ -9,6 +9,7 @@ use clap::{Args, Subcommand};
 use jiff::{Span, Timestamp, Zoned};
 use taskstore_api::v1;
 
+use crate::cli::columns::Columns;
 use crate::cli::fields::{Fields, Options, Request, names};
 
 #[derive(Debug, Clone, Subcommand)]
@@ -43,8 +44,10 @@ pub enum Action {
     List {
         #[command(flatten)]
         of: Request<v1::ListRequest>,
+        #[command(flatten)]
+        columns: Columns<v1::Task>,
         /// Also shows payloads and results.
-        #[arg(long)]
+        #[arg(long, conflicts_with = "columns")]
         full: bool,
     },
     /// Counts the tasks of a queue.

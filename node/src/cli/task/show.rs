@@ -6,8 +6,9 @@ use taskstore_api::v1;
 
 use super::waits;
 use crate::cli::bytes::print_bytes;
+use crate::cli::columns::Columns;
 use crate::cli::print::time;
-use crate::cli::shown::{fields, is_set, print_lines, print_table};
+use crate::cli::shown::{fields, is_set, print_lines};
 
 /// Fields of a task that the first lines already tell, or an error.
 const TOLD: [&str; 12] = [
@@ -105,7 +106,7 @@ pub fn print_task(task: &v1::Task, is_full: bool) {
 }
 
 /// Prints a page of the queue `of`: a table, or in the full view each task as a whole.
-pub fn print_all(page: &v1::ListResponse, is_full: bool, of: &str) {
+pub fn print_all(page: &v1::ListResponse, columns: &Columns<v1::Task>, is_full: bool, of: &str) {
     match &page.tasks[..] {
         [] => eprintln!("no tasks in {of}"),
         tasks if is_full => {
@@ -114,7 +115,7 @@ pub fn print_all(page: &v1::ListResponse, is_full: bool, of: &str) {
                 println!("");
             }
         }
-        tasks => print_table(tasks.iter().map(fields), &COLUMNS),
+        tasks => columns.print(tasks, &COLUMNS),
     }
     if !page.next_page_token.is_empty() {
         eprintln!("more with --page-token {}", page.next_page_token);
