@@ -917,7 +917,7 @@ pub struct Access {
     /// A ServiceAccount token must be for one of these.
     #[prost(string, repeated, tag = "2")]
     pub audiences: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Without one, the last issuer counts on.
+    /// If no issuer is given, the last one stays valid.
     #[prost(message, optional, tag = "3")]
     pub issuer: ::core::option::Option<Issuer>,
     /// Any text. With a new one, keys and issuers that were replaced within the last day count no longer, and neither does
@@ -953,7 +953,7 @@ pub struct AccessRule {
     #[prost(string, repeated, tag = "4")]
     #[serde(deserialize_with = "crate::codec::some")]
     pub keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Without any: the namespace default.
+    /// A rule without namespaces holds for the namespace default.
     #[prost(string, repeated, tag = "5")]
     #[serde(deserialize_with = "crate::codec::some")]
     pub namespaces: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,

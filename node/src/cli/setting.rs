@@ -1,5 +1,5 @@
-//! Fields of the protocol as people write them, in files and on the command line. What is `keep_ms: 172800000` in the
-//! HTTP API is `keep: 2d` here. All follows from the messages, so a new field is there by itself.
+//! Fields of the protocol as people write them, in files and on the command line. `keep_ms: 172800000` of the HTTP API
+//! is `keep: 2d` here. A new field needs no code here.
 
 use anyhow::anyhow;
 use base64::Engine;
@@ -12,7 +12,7 @@ use super::duration::{exact, ms, parse};
 use server::json::{self, Shown};
 use server::protocol::{self, Field, Kind};
 
-/// Stands for the value 0 of a rule, which people could take for "none at all".
+/// The word for the value 0 of a rule, which people could take for "none at all".
 const DEFAULT: &str = "default";
 
 /// Values by the names that the HTTP API has for them.
@@ -77,7 +77,7 @@ impl Setting {
         let number = match &self.field.kind {
             Kind::Text => return Ok(text.into()),
             Kind::Bytes { .. } => return Ok(STANDARD.encode(text).into()),
-            // As YAML writes them.
+            // YAML has these spellings.
             Kind::Flag => match text {
                 "true" | "True" | "TRUE" => return Ok(true.into()),
                 "false" | "False" | "FALSE" => return Ok(false.into()),

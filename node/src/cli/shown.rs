@@ -1,5 +1,4 @@
-//! Shows messages of the protocol to people: all fields in lines, or some in a table. All follows from the messages, so a
-//! new field is there by itself.
+//! Shows messages of the protocol to people: all fields in lines, or some in a table. A new field needs no code here.
 
 use jiff::SignedDuration;
 use prost::{Message, Name};

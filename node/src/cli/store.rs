@@ -18,7 +18,7 @@ use super::setting::Values;
 use server::json::Shown;
 use server::protocol;
 
-/// Puts the options that all actions share behind those of the action.
+/// The place in the help of the options that all actions share: behind those of the action.
 const LAST: usize = 900;
 /// Client port of a member, if an endpoint names none.
 const PORT: u16 = 7400;
@@ -182,7 +182,7 @@ impl Session {
         self.tell_in(v1::View::Full, answer, text);
     }
 
-    /// Like `tell`. The JSON of the basic view has no payloads and results.
+    /// Prints an answer as `tell` does. The JSON of the basic view has no payloads and results.
     pub fn tell_in<M: Message + Name>(&self, view: v1::View, answer: &M, text: impl FnOnce(&M)) {
         let (encoded, is_full) = (answer.encode_to_vec(), view == v1::View::Full);
         let shown = Shown::new(protocol::message(M::NAME), &encoded, is_full);

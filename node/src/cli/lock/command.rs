@@ -18,7 +18,7 @@ const START: Duration = Duration::from_secs(1);
 
 /// How the command ended.
 pub enum Ended {
-    /// With this exit code, as shells tell it.
+    /// The command ended with this exit code, as shells tell it.
     With(i32),
     /// The lock was lost before, and all that the command had started was ended.
     Lost,
@@ -78,7 +78,7 @@ struct Running {
 }
 
 impl Running {
-    /// Has the guard end the command, and does so itself if the guard was stopped or killed.
+    /// Tells the guard to end the command, and ends the command itself if the guard was stopped or killed.
     async fn lose(&mut self, signals: &mut Signals, lease: Duration) -> io::Result<()> {
         eprintln!("taskstore: the lock is lost; the command is ended");
         let _ = kill_process(self.guard, guard::LOST);

@@ -61,10 +61,10 @@ pub struct Delete {
 
 #[derive(Debug, Clone, Args)]
 pub struct OnlyIf {
-    /// Does it only if the record still has this revision.
+    /// Changes the record only if it still has this revision.
     #[arg(long, value_name = "REVISION")]
     pub if_revision: Option<u64>,
-    /// Does it only while the lock is held under which `taskstore lock` runs this command. The record of a
+    /// Changes the record only while the lock is held under which `taskstore lock` runs this command. The record of a
     /// lock cannot be changed otherwise.
     #[arg(long)]
     pub if_locked: bool,

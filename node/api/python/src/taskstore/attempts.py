@@ -76,7 +76,7 @@ class Send(NamedTuple):
     content: bytes | None
     headers: dict[str, str]
     timeout: float
-    """So many seconds may pass without a sign of the member."""
+    """The seconds that may pass without a sign of the member."""
     end: float
     """When the attempt has to be over, on the monotonic clock."""
 

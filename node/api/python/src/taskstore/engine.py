@@ -68,7 +68,7 @@ class Work(NamedTuple):
     task: Task
     run: Run
     progress: str
-    """That of the task when the handler began."""
+    """The progress of the task when the handler began."""
     sent: float
     """When the claim was sent, on the monotonic clock."""
     begun: float
@@ -335,6 +335,6 @@ class Engine:
 
 
 async def _first(*ends: asyncio.Future[Any], seconds: float | None = None) -> bool:
-    """Wait until one of these is done, or for so long. Return whether one is."""
+    """Wait until one of these is done, for `seconds` at most. Return whether one is."""
     done, _ = await asyncio.wait(ends, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
     return bool(done)

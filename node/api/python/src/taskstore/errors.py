@@ -64,7 +64,7 @@ class ConflictError(StoreError):
 
 
 class NotAllowedError(StoreError):
-    """No rule of the store allows it, or the store does not know who asks. Nothing was done."""
+    """No rule of the store allows the request, or the store does not know who asks. Nothing was done."""
 
 
 class StoreFullError(StoreError):

@@ -79,7 +79,7 @@ def _until(mark: bytes, rest: bytes) -> Reading[tuple[bytes, bytes]]:
 
 
 def _exactly(size: int, rest: bytes) -> Reading[tuple[bytes, bytes]]:
-    """Return so many bytes, and what comes after them."""
+    """Return `size` bytes, and what comes after them."""
     pieces, missing = [rest], size - len(rest)
     while missing > 0:
         pieces.append((yield from _more()))

@@ -1,4 +1,4 @@
-"""Connections for threads. An attempt ends when its time is over, whatever takes so long."""
+"""Connections for threads. An attempt ends when its time is over, whichever step is slow."""
 
 from __future__ import annotations
 

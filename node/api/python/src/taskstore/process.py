@@ -56,7 +56,7 @@ class Process(asyncio.Protocol):
         self.is_stopped = False
         self.exit_code: Future[int | None] = begun()
         self.jobs: deque[Job] = deque()
-        """Those that it has. The first one runs, or is about to."""
+        """The jobs of the process. The first one runs, or is about to."""
         self._unsent: list[bytes] = []
         self._unsent_turns = b""
         self._marks = itertools.cycle(bytes([number]) for number in range(1, 256))
@@ -185,7 +185,7 @@ class Process(asyncio.Protocol):
 
     def _kill_group(self) -> None:
         if HAS_GROUPS and self._process.pid is not None:
-            with suppress(ProcessLookupError):  # Nothing is left, or the process has not come so far.
+            with suppress(ProcessLookupError):  # Nothing is left, or the process has no group yet.
                 os.killpg(self._process.pid, signal.SIGKILL)
 
 

@@ -34,7 +34,7 @@ class Reserve(Generic[T]):
         return len(self._waiting)
 
     def room(self, free: int) -> int:
-        """Return how many tasks to claim while so many places are free. 0: wait until more have ended."""
+        """Return how many tasks to claim for `free` places. 0: wait until more have ended."""
         room = free + self._ahead - len(self._waiting)
         return room if room > self._ahead // 2 else 0
 
@@ -55,7 +55,7 @@ class Reserve(Generic[T]):
         self._waiting.extend((item, end) for item in items)
 
     def take(self, places: int) -> Iterator[T]:
-        """Yield tasks for so many places."""
+        """Yield tasks for this number of places."""
         for _ in range(min(places, len(self._waiting))):
             yield self._waiting.popleft()[0]
 

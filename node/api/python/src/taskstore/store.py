@@ -97,7 +97,7 @@ class Store(_Client):
     ) -> Lock:
         """Hold a lock for a `with` block. It is a lease on the record of this key.
 
-        Wait so long for it, then raise `ConflictError`; without `wait`, wait for as long as it takes.
+        Wait up to `wait` for the lock, then raise `ConflictError`. Without `wait`, wait without end.
         The record goes with the lock. With `drop=False` its value stays for the next holder.
         """
         options = {"wait": wait, "holder": holder or socket.gethostname(), "drop": drop}
@@ -161,7 +161,7 @@ class AsyncStore(_Client):
     ) -> AsyncLock:
         """Hold a lock for an `async with` block. It is a lease on the record of this key.
 
-        Wait so long for it, then raise `ConflictError`; without `wait`, wait for as long as it takes.
+        Wait up to `wait` for the lock, then raise `ConflictError`. Without `wait`, wait without end.
         The record goes with the lock. With `drop=False` its value stays for the next holder.
         """
         options = {"wait": wait, "holder": holder or socket.gethostname(), "drop": drop}

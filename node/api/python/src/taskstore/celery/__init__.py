@@ -20,5 +20,5 @@ from .transport import Transport
 
 __all__ = ["Backend", "Transport"]
 
-# For a package that runs from its source. Celery looks for the first word of a URL in this table.
+# Celery looks for the first word of a URL in this table. A package that runs from its source needs the entry.
 BACKEND_ALIASES["taskstore"] = f"{__name__}:Backend"

@@ -174,7 +174,7 @@ class Channel(virtual.Channel):
     # Consuming.
 
     def basic_qos(self, prefetch_size: int = 0, prefetch_count: int = 0, *_: object, **__: object) -> None:  # noqa: ARG002
-        """Have so many messages at a time that are not acknowledged. 0 stands for no limit."""
+        """Limit the messages that are delivered and not acknowledged. 0 stands for no limit."""
         self._prefetch = prefetch_count
         if self._opened is not None:
             self._opened.limit(prefetch_count)

@@ -65,7 +65,7 @@ class Chord(NamedTuple):
                 send_body()
 
     def close(self, seconds: float) -> list[str]:
-        """Forget the chord, and for so long let no late part count. Return the ids of its parts."""
+        """Forget the chord, and let no late part count for `seconds`. Return the ids of its parts."""
         self.store.write(Delete(self.key), Put(self._end, b"", seconds))
         marks = remove(self.store, f"{self.key}/")
         parts = f"{self.key}/parts/"

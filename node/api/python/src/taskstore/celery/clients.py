@@ -72,7 +72,7 @@ def values(store: Store, keys: Sequence[str]) -> dict[str, bytes]:
 
 
 def changed(store: Store, after: Position, wait: float) -> Position:
-    """Wait so long for a change of records. Return the position to go on from."""
+    """Wait up to `wait` seconds for a change of records. Return the position to go on from."""
     try:
         return store.changes(after, wait=wait)[1]
     except StoreError as error:
@@ -90,7 +90,7 @@ def remove(store: Store, prefix: str) -> list[str]:
 
 
 def expire(store: Store, keys: Sequence[str], seconds: float) -> None:
-    """Let those records that exist end so long from now."""
+    """Let the records that exist end in `seconds` from now."""
     found = list(values(store, keys).items())
     sizes = [len(key.encode()) + len(value) for key, value in found]
     for batch in batches(([item] for item in range(len(found))), sizes):

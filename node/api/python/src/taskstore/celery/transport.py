@@ -87,7 +87,7 @@ class Transport(virtual.Transport):
                 signal[1].send(b"\0")
 
     def drain_events(self, connection: Any, timeout: float | None = None) -> None:  # noqa: ARG002
-        """Deliver what has come, or wait so long for a first message."""
+        """Deliver what has come, or wait up to `timeout` for a first message."""
         end = end_of(timeout)
         while not self._arrived:
             left = end - time.monotonic()
