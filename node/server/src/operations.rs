@@ -26,7 +26,7 @@ use super::unknown;
 use service::request::{Request, Response};
 use state::access::Right;
 use state::command::Action;
-use state::validate::REQUEST;
+use state::validate::{Bounded, REQUEST};
 
 /// Rows of the table: `Request -> Answer`, the right that a caller needs, its paths in HTTP, and how it is asked of the
 /// service and answered. A path names fields of the request in braces. `with` names the field that is the body: a message
@@ -60,6 +60,7 @@ macro_rules! operations {
             }
 
             fn ask(self, $arrival: Arrival) -> Asked<impl Reply<v1::$answer>> {
+                self.check(REQUEST)?;
                 let $asked = self;
                 Ok($ask)
             }
@@ -273,8 +274,7 @@ impl Operation {
     /// Finds the operation of a gRPC path.
     pub fn of_grpc(path: &str) -> Option<&'static Operation> {
         static BY_PATH: LazyLock<HashMap<&str, &Operation>> = LazyLock::new(|| {
-            let paths =
-                all().filter_map(|operation| Some((operation.grpc?.path.as_str(), operation)));
+            let paths = all().filter_map(|operation| Some((operation.grpc?.path, operation)));
             paths.collect()
         });
         BY_PATH.get(path).copied()
@@ -288,7 +288,7 @@ impl Operation {
 
     /// Returns what the operation does, for people.
     pub fn about(&self) -> &str {
-        self.grpc.map_or(&self.request.about, |grpc| &grpc.about)
+        self.grpc.map_or(self.request.about, |grpc| grpc.about)
     }
 
     /// Returns whether the operation changes one thing and has an answer of a few bytes.
@@ -350,11 +350,7 @@ mod tests {
     #[test]
     fn each_method_of_grpc_has_a_row() {
         for method in protocol::all_methods() {
-            assert!(
-                Operation::of_grpc(&method.path).is_some(),
-                "{}",
-                method.path
-            );
+            assert!(Operation::of_grpc(method.path).is_some(), "{}", method.path);
         }
     }
 }

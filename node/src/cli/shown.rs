@@ -1,5 +1,4 @@
-//! Shows messages of the protocol to people: all fields in lines, or some in a table. All follows from the messages, so a
-//! new field is there by itself.
+//! Shows messages of the protocol to people: all fields in lines, or some in a table. A new field needs no code here.
 
 use jiff::SignedDuration;
 use prost::{Message, Name};
@@ -26,16 +25,16 @@ pub fn fields<M: Message + Name>(message: &M) -> Vec<Line> {
 }
 
 fn add(of: &'static protocol::Message, values: &Values, lines: &mut Vec<Line>) {
-    for field in &of.fields {
-        match (&field.kind, values.get(&field.name)) {
+    for field in of.fields {
+        match (&field.kind, values.get(field.name)) {
             (Kind::Message(inner), Some(Value::Object(values))) => {
                 add(protocol::at(*inner), values, lines);
             }
             (Kind::Message(_) | Kind::Bytes { .. }, _) | (_, None) => {}
             (Kind::Name(_), Some(Value::String(name))) => {
-                lines.push((field.name.clone(), name.to_lowercase()));
+                lines.push((field.name.to_owned(), name.to_lowercase()));
             }
-            (_, Some(value)) => lines.push(line(&field.name, value)),
+            (_, Some(value)) => lines.push(line(field.name, value)),
         }
     }
 }
@@ -81,14 +80,17 @@ pub fn print_table(rows: impl IntoIterator<Item = Vec<Line>>, columns: &[&str]) 
     lines.iter().for_each(|line| println!("{line}"));
 }
 
+/// Returns the text of a field, which is empty in a row without that field.
+pub fn cell<'a>(row: &'a [Line], column: &str) -> &'a str {
+    let found = row.iter().find(|(name, _)| name == column);
+    found.map_or("", |(_, text)| text)
+}
+
 fn table(rows: impl IntoIterator<Item = Vec<Line>>, columns: &[&str]) -> Vec<String> {
     let rows: Vec<Vec<Line>> = rows.into_iter().collect();
     let mut lines = vec![String::new(); rows.len() + 1];
     for column in columns {
-        let cells = rows.iter().map(|row| {
-            let found = row.iter().find(|(name, _)| name == column);
-            found.map_or("", |(_, text)| text.as_str())
-        });
+        let cells = rows.iter().map(|row| cell(row, column));
         if cells.clone().all(str::is_empty) {
             continue;
         }

@@ -3,7 +3,8 @@
 use clap::{ArgGroup, Args, Subcommand};
 use taskstore_api::v1;
 
-use crate::cli::fields::{Fields, Options, names};
+use crate::cli::columns::Columns;
+use crate::cli::fields::{Fields, Options, Request, names};
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum Action {
@@ -12,12 +13,11 @@ pub enum Action {
         /// Lists only queues whose names begin with this.
         #[arg(default_value = "", hide_default_value = true)]
         prefix: String,
+        #[command(flatten)]
+        columns: Columns<v1::ListedQueue>,
     },
     /// Shows the rules of a queue and counts its tasks.
-    Show {
-        /// Name of the queue.
-        queue: String,
-    },
+    Show(Request<v1::GetQueueRequest>),
     /// Changes the rules that are named, and leaves all others alone.
     Set(Set),
     /// Gives no more tasks to workers. Running tasks go on, and new ones are accepted.
