@@ -173,19 +173,17 @@ impl<'a> Answer<'a> {
             Some(answer) => answer.split_once(": ").unwrap_or((answer, "")),
             None => ("", text),
         };
-        let answer = Answer {
+        let mut answer = Answer {
             status: status.get(..3).and_then(|status| status.parse().ok()),
             text: answer.map_or(text, |answer| answer.trim_end_matches([':', ' '])),
             body,
             ..Answer::default()
         };
         if let Ok(refused) = serde_json::from_str::<NoToken>(body) {
-            return Answer {
-                code: Some(refused.error),
-                message: Some(refused.error_description),
-                is_of_identity: true,
-                ..answer
-            };
+            answer.code = Some(refused.error);
+            answer.message = Some(refused.error_description);
+            answer.is_of_identity = true;
+            return answer;
         }
         // Google says who lacks which right in the details. Azure adds lines that differ from answer to answer.
         let message = [element(body, "Message"), element(body, "Details")];
@@ -193,12 +191,10 @@ impl<'a> Answer<'a> {
         for part in &mut message {
             part.truncate(part.find("\nRequestId:").unwrap_or(part.len()));
         }
-        Answer {
-            code: element(body, "Code"),
-            message: Some(message.join(" ")).filter(|message| !message.is_empty()),
-            is_of_identity: body.contains("//sts.amazonaws.com/"),
-            ..answer
-        }
+        answer.code = element(body, "Code");
+        answer.message = Some(message.join(" ")).filter(|message| !message.is_empty());
+        answer.is_of_identity = body.contains("//sts.amazonaws.com/");
+        answer
     }
 
     /// Returns the reason in one line. If the answer has a code, only that and the message are used: the rest repeats

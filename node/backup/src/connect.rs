@@ -54,7 +54,7 @@ impl Destination {
             }
         };
         let mut bucket = Bucket::new(store, prefix, &self.url);
-        bucket.keys = Keys::new(self.encryption_keys.clone());
+        bucket.keys = Keys(self.encryption_keys.clone());
         bucket.keeps_folders = matches!(place, Place::Azure { .. });
         Ok(bucket)
     }

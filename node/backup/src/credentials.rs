@@ -105,11 +105,9 @@ impl Variables {
     }
 
     /// Adds the variables of `others` that are not set here.
-    pub fn or(mut self, others: Variables) -> Variables {
-        for (name, value) in others.0 {
-            self.0.entry(name).or_insert(value);
-        }
-        self
+    pub fn or(self, mut others: Variables) -> Variables {
+        others.0.extend(self.0);
+        others
     }
 
     /// Keeps only the variables of these names.

@@ -66,9 +66,8 @@ impl Destination {
                 Place::Folder(folder.map_err(|()| refused("must name a folder of this machine"))?)
             }
             _ => {
-                return Err(refused(
-                    "must start with s3://, gs://, azure:// or file:///",
-                ));
+                let bound = "must start with s3://, gs://, azure:// or file:///";
+                return Err(refused(bound));
             }
         };
         self.check_options(&place)?;
@@ -86,10 +85,8 @@ impl Destination {
             return Err(Error::invalid("region", "is for s3:// only"));
         }
         if self.path_style && !is_s3 && !matches!(place, Place::Azure { .. }) {
-            return Err(Error::invalid(
-                "path_style",
-                "is for s3:// and azure:// only",
-            ));
+            let bound = "is for s3:// and azure:// only";
+            return Err(Error::invalid("path_style", bound));
         }
         if self.account.is_some() && !matches!(place, Place::Azure { .. }) {
             return Err(Error::invalid("account", "is for azure:// only"));
@@ -111,24 +108,21 @@ impl Destination {
             return Ok(None);
         };
         let url = endpoint("endpoint", given)?;
-        match url.path() {
-            "" | "/" => Ok(Some(url)),
-            _ => Err(Error::invalid(
-                "endpoint",
-                "must end with the host or the port",
-            )),
+        if !matches!(url.path(), "" | "/") {
+            let bound = "must end with the host or the port";
+            return Err(Error::invalid("endpoint", bound));
         }
+        Ok(Some(url))
     }
 
     /// Creates the folder of a `file://` destination if it is missing. Only for callers that are about to write: a
     /// reader must get an error if the folder is missing.
     pub async fn make_folder(&self) -> Result<(), Error> {
-        match self.parse()? {
-            (Place::Folder(folder), _) => tokio::fs::create_dir_all(folder)
-                .await
-                .map_err(|error| unusable("url", &error)),
-            _ => Ok(()),
-        }
+        let (Place::Folder(folder), _) = self.parse()? else {
+            return Ok(());
+        };
+        let made = tokio::fs::create_dir_all(folder).await;
+        made.map_err(|error| unusable("url", &error))
     }
 }
 

@@ -18,7 +18,7 @@ use super::list::{State, backups};
 use super::log::replay::Upto;
 use super::manifest::Manifest;
 use super::progress::Noted;
-use super::restore::{Facts, Restored, Wanted, restore};
+use super::restore::{Facts, Wanted, restore};
 use limits::LOG_BUDGET_BYTES_MIN;
 use storage::identity::{Identity, Lineage, Volume};
 use storage::log::Geometry;
@@ -42,7 +42,12 @@ pub struct Drilled {
 /// Runs a drill. Needs the memory of a member with this state, and space for a new member's volume in `folder`,
 /// which is left empty. An error names the object that is wrong.
 pub async fn drill(archive: &Archive, folder: &Path, noted: &Noted) -> Result<Drilled, Error> {
-    let restored = rehearse(archive, None, Upto::Latest, folder, noted).await?;
+    let wanted = |backup, upto| Wanted {
+        lineage: archive.lineage.clone(),
+        backup,
+        upto,
+    };
+    let restored = restore(&archive.bucket, &wanted(None, Upto::Latest), folder, noted).await?;
     let (restorable, newest) = (restored.facts.clone(), restored.backup.clone());
     let root = folder.join(VOLUME);
     let volume = Arc::new(Volume::open(&root)?);
@@ -57,32 +62,19 @@ pub async fn drill(archive: &Archive, folder: &Path, noted: &Noted) -> Result<Dr
     let Some(before) = newest_before(archive, &newest).await? else {
         return Ok(drilled);
     };
-    let upto = Upto::Index(newest.log_id.index);
-    match rehearse(archive, Some(&before), upto, folder, noted).await {
+    let from_before = wanted(Some(before.name.clone()), Upto::Index(newest.log_id.index));
+    match restore(&archive.bucket, &from_before, folder, noted).await {
         Ok(replayed) => {
             let object = archive.name_of(&archive.manifest(&newest.name));
             is_same(&replayed.facts, &newest).map_err(|reason| Error::damaged(object, reason))?;
             drilled.compared = Some(before.name);
         }
-        Err(Error::Missing { object }) if is_segment(&object) => drilled.gap = Some(object),
+        Err(Error::Missing { object }) if object.ends_with(".segment") => {
+            drilled.gap = Some(object)
+        }
         Err(error) => return Err(error),
     }
     Ok(drilled)
-}
-
-async fn rehearse(
-    archive: &Archive,
-    from: Option<&Manifest>,
-    upto: Upto,
-    folder: &Path,
-    noted: &Noted,
-) -> Result<Restored, Error> {
-    let wanted = Wanted {
-        lineage: archive.lineage.clone(),
-        backup: from.map(|from| from.name.clone()),
-        upto,
-    };
-    restore(&archive.bucket, &wanted, folder, noted).await
 }
 
 /// Returns the owner of the drill's volume: a member that no cluster knows.
@@ -98,11 +90,6 @@ fn nobody(lineage: &Lineage) -> Successor {
         name: MemberName("drill".into()),
         log: Geometry::for_budget(LOG_BUDGET_BYTES_MIN),
     }
-}
-
-/// Returns whether the object is a segment of the log and not part of a backup.
-fn is_segment(object: &str) -> bool {
-    object.ends_with(".segment")
 }
 
 /// Checks that the replayed state is that of the backup.

@@ -56,14 +56,14 @@ pub fn is_encrypted(object: &[u8]) -> bool {
 
 /// Encrypts the content of the object at this path, within the prefix.
 pub fn encrypt(key: &Key, path: &Path, content: &[u8], fresh: &Fresh) -> Bytes {
-    let mut out = Vec::with_capacity(content.len() + added_bytes(key.id()));
+    let mut out = Vec::with_capacity(content.len() + added_bytes(&key.id));
     out.put_slice(&MAGIC);
     out.put_u32_le(FORMAT);
-    out.put_u8(key.id().len() as u8);
-    out.put_slice(key.id().as_bytes());
+    out.put_u8(key.id.len() as u8);
+    out.put_slice(key.id.as_bytes());
     let head = out.clone();
     out.put_slice(&fresh.nonce);
-    put_encrypted(key.cipher(), fresh.nonce, &head, &fresh.data_key, &mut out);
+    put_encrypted(&key.cipher, fresh.nonce, &head, &fresh.data_key, &mut out);
     let data_key = cipher(&fresh.data_key);
     put_encrypted(&data_key, ONLY, path.as_ref().as_bytes(), content, &mut out);
     let hash = blake3::hash(&out);
@@ -92,65 +92,41 @@ pub fn cipher(key: &[u8; KEY_BYTES]) -> LessSafeKey {
     LessSafeKey::new(key.expect("such a key has 32 bytes"))
 }
 
-/// An encrypted object whose hash was checked and whose content is not yet decrypted.
-pub struct Encrypted {
-    /// The bytes up to and including the key id.
-    head: Bytes,
-    nonce: [u8; NONCE_LEN],
-    data_key: Bytes,
-    content: Bytes,
-}
-
-impl Encrypted {
-    /// Checks the format and the hash of an encrypted object. `object` is its full name, for errors.
-    pub fn decode(mut bytes: Bytes, object: &str) -> Result<Encrypted, Error> {
-        let damaged = |reason: &str| Error::damaged(object, reason);
-        if bytes.len() < added_bytes("") || !is_encrypted(&bytes) {
-            return Err(damaged("it is no encrypted object"));
-        }
-        let hash = bytes.split_off(bytes.len() - HASH_BYTES);
-        if blake3::hash(&bytes).as_bytes()[..] != hash[..] {
-            return Err(damaged("its hash does not match its content"));
-        }
-        let format = (&bytes[MAGIC.len()..]).get_u32_le();
-        if format != FORMAT {
-            return Err(Error::newer(object, "format", format, FORMAT));
-        }
-        let head_bytes = HEAD_BYTES + usize::from(bytes[HEAD_BYTES - 1]);
-        if bytes.len() < head_bytes + DATA_KEY_BYTES + MAX_TAG_LEN {
-            return Err(damaged("it ends early"));
-        }
-        let head = bytes.split_to(head_bytes);
-        let mut nonce = [0; NONCE_LEN];
-        bytes.copy_to_slice(&mut nonce);
-        Ok(Encrypted {
-            head,
-            nonce,
-            data_key: bytes.split_to(KEY_BYTES + MAX_TAG_LEN),
-            content: bytes,
-        })
+/// Checks the format and the hash of an encrypted object, and decrypts its content with the key that `key_of` returns
+/// for the key id. `path` is the object's path within the prefix, and `object` its full name, for errors.
+pub fn decrypt(
+    mut bytes: Bytes,
+    path: &Path,
+    object: &str,
+    key_of: impl FnOnce(&str) -> Result<Key, Error>,
+) -> Result<Bytes, Error> {
+    let damaged = |reason: &str| Error::damaged(object, reason);
+    if bytes.len() < added_bytes("") || !is_encrypted(&bytes) {
+        return Err(damaged("it is no encrypted object"));
     }
-
-    /// Returns the id of the key that decrypts the object.
-    pub fn key_id(&self) -> String {
-        String::from_utf8_lossy(&self.head[HEAD_BYTES..]).into_owned()
+    let hash = bytes.split_off(bytes.len() - HASH_BYTES);
+    if blake3::hash(&bytes).as_bytes()[..] != hash[..] {
+        return Err(damaged("its hash does not match its content"));
     }
-
-    /// Decrypts the content. `path` is the object's path within the prefix.
-    pub fn decrypt(self, key: &Key, path: &Path, object: &str) -> Result<Bytes, Error> {
-        let data_key = decrypted(key.cipher(), self.nonce, &self.head, self.data_key);
-        let data_key = data_key.and_then(|key| <[u8; KEY_BYTES]>::try_from(&key[..]).ok());
-        let data_key = data_key.ok_or_else(|| {
-            Error::locked(
-                object,
-                key.id(),
-                "but the key of that name here is a different one",
-            )
-        })?;
-        let place = path.as_ref().as_bytes();
-        decrypted(&cipher(&data_key), ONLY, place, self.content)
-            .ok_or_else(|| Error::damaged(object, "it was written under another name"))
+    let format = (&bytes[MAGIC.len()..]).get_u32_le();
+    if format != FORMAT {
+        return Err(Error::newer(object, "format", format, FORMAT));
     }
+    let head_bytes = HEAD_BYTES + usize::from(bytes[HEAD_BYTES - 1]);
+    if bytes.len() < head_bytes + DATA_KEY_BYTES + MAX_TAG_LEN {
+        return Err(damaged("it ends early"));
+    }
+    let head = bytes.split_to(head_bytes);
+    let key = key_of(&String::from_utf8_lossy(&head[HEAD_BYTES..]))?;
+    let mut nonce = [0; NONCE_LEN];
+    bytes.copy_to_slice(&mut nonce);
+    let data_key = bytes.split_to(KEY_BYTES + MAX_TAG_LEN);
+    let data_key = decrypted(&key.cipher, nonce, &head, data_key);
+    let data_key = data_key.and_then(|key| <[u8; KEY_BYTES]>::try_from(&key[..]).ok());
+    let other = "but the key of that name here is a different one";
+    let data_key = data_key.ok_or_else(|| Error::locked(object, &key.id, other))?;
+    decrypted(&cipher(&data_key), ONLY, path.as_ref().as_bytes(), bytes)
+        .ok_or_else(|| damaged("it was written under another name"))
 }
 
 /// Returns `None` if the bytes were encrypted with another key or bound to something else.

@@ -44,12 +44,8 @@ pub async fn refuse(archive: &Archive, name: &BackupName) -> Result<(), Error> {
     let gone: Option<Gone> = serde_json::from_slice(&found).ok();
     let at = gone.and_then(|gone| i64::try_from(gone.wall_time_ms).ok());
     let at = at.and_then(|at| Timestamp::from_millisecond(at).ok());
-    let state = at.map_or(String::new(), |at| {
-        format!(
-            " with the store as of {}",
-            at.strftime("%Y-%m-%dT%H:%M:%SZ")
-        )
-    });
+    let at = at.map(|at| at.strftime("%Y-%m-%dT%H:%M:%SZ"));
+    let state = at.map_or(String::new(), |at| format!(" with the store as of {at}"));
     Err(Error::Taken {
         object: archive.name_of(&archive.backup(name)),
         reason: format!(

@@ -5,7 +5,6 @@
 //! read, and encrypted objects from being changed or swapped unnoticed. Unencrypted objects are still accepted, so
 //! whoever may write to the bucket can replace our backups with others.
 
-use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
 use std::path::PathBuf;
@@ -16,7 +15,7 @@ use bytes::Bytes;
 use object_store::path::Path;
 use ring::aead::LessSafeKey;
 
-use super::encryption::{Encrypted, Fresh, KEY_BYTES, cipher, encrypt, is_encrypted};
+use super::encryption::{Fresh, KEY_BYTES, cipher, decrypt, encrypt, is_encrypted};
 use super::error::Error;
 use limits::BACKUP_KEY_ID_CHARS_MAX;
 
@@ -25,18 +24,13 @@ const TEXT_BYTES_MAX: u64 = 64;
 
 /// The folder with the keys. `None` means that nothing is encrypted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Keys(Option<PathBuf>);
+pub struct Keys(pub Option<PathBuf>);
 
-#[derive(Clone)]
+/// The cipher prints only its algorithm, so debug output has no secret.
+#[derive(Debug, Clone)]
 pub struct Key {
-    id: String,
-    cipher: LessSafeKey,
-}
-
-impl fmt::Debug for Key {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Key({})", self.id)
-    }
+    pub id: String,
+    pub(super) cipher: LessSafeKey,
 }
 
 impl Key {
@@ -47,14 +41,6 @@ impl Key {
         }
     }
 
-    pub fn id(&self) -> &str {
-        &self.id
-    }
-
-    pub(super) fn cipher(&self) -> &LessSafeKey {
-        &self.cipher
-    }
-
     /// Encrypts the content of the object at this path.
     pub fn encrypt(&self, path: &Path, content: &[u8]) -> io::Result<Bytes> {
         Ok(encrypt(self, path, content, &Fresh::draw()?))
@@ -63,10 +49,6 @@ impl Key {
 
 /// Looking up a key reads files: do it off the async threads, which carry heartbeats.
 impl Keys {
-    pub fn new(folder: Option<PathBuf>) -> Keys {
-        Keys(folder)
-    }
-
     /// Returns the key for new objects; `None` if they are not to be encrypted.
     pub fn newest(&self) -> Result<Option<Key>, Error> {
         let Some(folder) = &self.0 else {
@@ -89,19 +71,19 @@ impl Keys {
         if !is_encrypted(&bytes) {
             return Ok(bytes);
         }
-        let encrypted = Encrypted::decode(bytes, object)?;
-        let id = encrypted.key_id();
-        let locked = |reason| Error::locked(object, &id, reason);
-        if self.0.is_none() {
-            return Err(locked("and no encryption keys were given"));
-        }
-        let Some(key) = self.read(&id)? else {
-            // If there is no key at all, the Secret may still arrive. `newest` then returns an error that allows a
-            // retry.
-            self.newest()?;
-            return Err(locked("which is not among the encryption keys"));
-        };
-        encrypted.decrypt(&key, path, object)
+        decrypt(bytes, path, object, |id| {
+            let locked = |reason| Error::locked(object, id, reason);
+            if self.0.is_none() {
+                return Err(locked("and no encryption keys were given"));
+            }
+            let Some(key) = self.read(id)? else {
+                // If there is no key at all, the Secret may still arrive. `newest` then returns an error that allows
+                // a retry.
+                self.newest()?;
+                return Err(locked("which is not among the encryption keys"));
+            };
+            Ok(key)
+        })
     }
 
     /// Returns the key with this id; `None` if there is none.

@@ -139,11 +139,8 @@ impl Manifest {
 
     /// Returns the size of a part's object. Encryption makes it larger than the part.
     pub fn object_bytes(&self, part: &Part) -> u64 {
-        let added = self
-            .encryption
-            .as_ref()
-            .map(|with| added_bytes(&with.key_id));
-        part.bytes + added.unwrap_or(0) as u64
+        let with = self.encryption.as_ref();
+        part.bytes + with.map_or(0, |with| added_bytes(&with.key_id)) as u64
     }
 
     /// Returns the manifest with its checksum filled in.
@@ -190,23 +187,16 @@ impl Manifest {
             return Err(Error::foreign(object, &manifest.lineage, lineage));
         }
         if manifest.name != *name {
-            return Err(damaged(format!(
-                "it is the manifest of the backup {}",
-                manifest.name
-            )));
+            let reason = format!("it is the manifest of the backup {}", manifest.name);
+            return Err(damaged(reason));
         }
         let (encryption, asked_by) = (manifest.encryption.as_ref(), manifest.asked_by.as_ref());
         if manifest.format != Manifest::format_of(encryption, asked_by) {
             return Err(damaged(format!("it is not of format {format}")));
         }
-        let found = manifest.snapshot.format;
-        if found > SNAPSHOT_FORMAT {
-            return Err(Error::newer(
-                object,
-                "snapshot format",
-                found,
-                SNAPSHOT_FORMAT,
-            ));
+        let (found, known) = (manifest.snapshot.format, SNAPSHOT_FORMAT);
+        if found > known {
+            return Err(Error::newer(object, "snapshot format", found, known));
         }
         manifest.check_parts().map_err(damaged)?;
         Ok(manifest)
@@ -265,13 +255,10 @@ impl Manifest {
                 "it describes {of_manifest:?}, its parts are {of_header:?}"
             ));
         }
-        let is_named = is_encrypted || checked.id == self.snapshot.id;
-        match is_named && self.snapshot.format == SNAPSHOT_FORMAT {
+        let (named, found) = (&self.snapshot.id, &checked.id);
+        match (is_encrypted || named == found) && self.snapshot.format == SNAPSHOT_FORMAT {
             true => Ok(()),
-            false => Err(format!(
-                "it names snapshot {}, its parts are {}",
-                self.snapshot.id, checked.id
-            )),
+            false => Err(format!("it names snapshot {named}, its parts are {found}")),
         }
     }
 }

@@ -227,10 +227,7 @@ async fn choose(archive: &Archive, wanted: &Wanted) -> Result<Manifest, Error> {
 fn is_behind(upto: Upto, backup: &Manifest, reached: &Reached) -> bool {
     let known_ms = backup.created_at_ms.max(backup.wall_time_ms);
     let known_ms = known_ms.max(reached.wall_time_ms).div_ceil(1_000) * 1_000;
-    match upto {
-        Upto::WallTimeMs(moment_ms) => moment_ms > known_ms,
-        Upto::Latest | Upto::Index(_) => false,
-    }
+    matches!(upto, Upto::WallTimeMs(moment_ms) if moment_ms > known_ms)
 }
 
 /// Fails if the bucket shows later entries that its log does not contain, because some of them may be from before
@@ -244,14 +241,12 @@ async fn nothing_later(
 ) -> Result<(), Error> {
     let mut whole = whole(archive).await?.into_iter();
     let Some(later) = whole.find(|later| later.log_id.index > reached.last.index) else {
-        return match reached.begins_anew {
-            None => Ok(()),
-            Some(first_index) => {
-                let segment = archive.segment_name(first_index);
-                let object = format!("the backup that {segment} follows");
-                Err(Error::Missing { object })
-            }
+        let Some(first_index) = reached.begins_anew else {
+            return Ok(());
         };
+        let segment = archive.segment_name(first_index);
+        let object = format!("the backup that {segment} follows");
+        return Err(Error::Missing { object });
     };
     if upto == Upto::Latest {
         let reason = "a later backup has come meanwhile";

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt};
 use taskstore_api::v1::BackupPhase;
+use tokio::time::timeout;
 use uuid::Uuid;
 
-use super::bucket::Created;
 use super::error::{Access, Error};
 use super::gone;
 use super::keys::Key;
@@ -71,40 +71,27 @@ pub async fn write(
     order: &Order,
     noted: &Noted,
 ) -> Result<Manifest, Error> {
+    let written = async {
+        snapshot.header.check_identity(&archive.lineage)?;
+        if let Some(manifest) = find(archive, &order.name, order.asked_by.as_ref()).await? {
+            return Ok(manifest);
+        }
+        gone::refuse(archive, &order.name).await?;
+        let pace = Pace::new(order.bytes_per_second_max);
+        let key = archive.bucket.newest_key().await?;
+        let manifest = describe(snapshot, order, key.as_ref())?;
+        let parts = upload(archive, &manifest, snapshot, key, &pace, noted).await?;
+        let manifest = Manifest { parts, ..manifest }.sealed();
+        prove(archive, &manifest, io::sink(), &pace, noted).await?;
+        finish(archive, manifest).await
+    };
     let longest = Duration::from_millis(BACKUP_MS_MAX);
-    let written = tokio::time::timeout(longest, try_write(archive, snapshot, order, noted));
-    written.await.unwrap_or_else(|_| {
+    timeout(longest, written).await.unwrap_or_else(|_| {
         let hours = longest.as_secs() / 3600;
         let reason = format!("it was not finished within {hours} hours");
         let name = order.name.as_str();
         Err(Error::unavailable(Access::Write, name, reason))
     })
-}
-
-async fn try_write(
-    archive: &Archive,
-    snapshot: &SnapshotHandle,
-    order: &Order,
-    noted: &Noted,
-) -> Result<Manifest, Error> {
-    snapshot.header.check_identity(&archive.lineage)?;
-    if let Some(manifest) = find(archive, &order.name, order.asked_by.as_ref()).await? {
-        return Ok(manifest);
-    }
-    gone::refuse(archive, &order.name).await?;
-    let pace = Pace::new(order.bytes_per_second_max);
-    let key = archive.bucket.newest_key().await?;
-    let id = match &key {
-        None => snapshot.id.clone(),
-        // The same snapshot encrypted again gives different bytes, so each attempt needs its own parts. The
-        // snapshot's id would also reveal something about the content.
-        Some(_) => Uuid::new_v4().simple().to_string(),
-    };
-    let manifest = describe(snapshot, order, id, key.as_ref())?;
-    let parts = upload(archive, &manifest, snapshot, key, &pace, noted).await?;
-    let manifest = Manifest { parts, ..manifest }.sealed();
-    prove(archive, &manifest, io::sink(), &pace, noted).await?;
-    finish(archive, manifest).await
 }
 
 async fn upload(
@@ -157,12 +144,17 @@ async fn upload(
 fn describe(
     snapshot: &SnapshotHandle,
     order: &Order,
-    id: String,
     key: Option<&Key>,
 ) -> Result<Manifest, Error> {
     let described = Described::of(&snapshot.header, key.is_some()).map_err(bad)?;
+    let id = match key {
+        None => snapshot.id.clone(),
+        // The same snapshot encrypted again gives different bytes, so each attempt needs its own parts. The
+        // snapshot's id would also reveal something about the content.
+        Some(_) => Uuid::new_v4().simple().to_string(),
+    };
     let encryption = key.map(|key| Encryption {
-        key_id: key.id().into(),
+        key_id: key.id.clone(),
     });
     Ok(Manifest {
         format: Manifest::format_of(encryption.as_ref(), order.asked_by.as_ref()),
@@ -196,7 +188,6 @@ async fn finish(archive: &Archive, manifest: Manifest) -> Result<Manifest, Error
     let created = archive.bucket.create(&path, manifest.encode().into()).await;
     let found = find(archive, &manifest.name, manifest.asked_by.as_ref()).await?;
     match (created, found) {
-        (_, Some(found)) if found == manifest => Ok(manifest),
         (_, Some(found)) => {
             if found.snapshot.id != manifest.snapshot.id {
                 drop_parts(archive, &manifest).await;
@@ -204,7 +195,7 @@ async fn finish(archive: &Archive, manifest: Manifest) -> Result<Manifest, Error
             Ok(found)
         }
         (Err(error), None) => Err(error),
-        (Ok(Created::Now | Created::Before), None) => Err(Error::unavailable(
+        (Ok(_), None) => Err(Error::unavailable(
             Access::Read,
             archive.name_of(&path),
             "it was created but cannot be found",

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use futures::stream::BoxStream;
 use taskstore_api::v1;
 use taskstore_api::v1::admin_server::Admin;
+use taskstore_api::v1::change_membership_request::Change as Asked;
 use tonic::{Request, Response, Status};
 
 use super::admin_backup;
@@ -27,6 +28,7 @@ const STATUS_EVERY: Duration = Duration::from_secs(5);
 const HAND_OVER_PATIENCE: Duration = Duration::from_secs(5);
 
 pub type Reports<T> = BoxStream<'static, Result<T, Status>>;
+type Answer<T> = Result<Response<T>, Status>;
 
 /// The admin service of one member.
 pub struct AdminService {
@@ -42,7 +44,7 @@ impl Admin for AdminService {
     async fn watch_status(
         &self,
         _request: Request<v1::WatchStatusRequest>,
-    ) -> Result<Response<Self::WatchStatusStream>, Status> {
+    ) -> Answer<Self::WatchStatusStream> {
         let changes = Changes::of(self.member.clone());
         let stream = futures::stream::unfold((changes, None), |(mut changes, last)| async move {
             let status = next_status(&mut changes, last.as_ref()).await;
@@ -51,10 +53,7 @@ impl Admin for AdminService {
         Ok(Response::new(Box::pin(stream)))
     }
 
-    async fn format(
-        &self,
-        request: Request<v1::FormatRequest>,
-    ) -> Result<Response<v1::FormatResponse>, Status> {
+    async fn format(&self, request: Request<v1::FormatRequest>) -> Answer<v1::FormatResponse> {
         let asked = request
             .into_inner()
             .identity
@@ -71,13 +70,9 @@ impl Admin for AdminService {
     async fn initialize(
         &self,
         request: Request<v1::InitializeRequest>,
-    ) -> Result<Response<v1::InitializeResponse>, Status> {
-        let voters: BTreeMap<u64, String> = request
-            .into_inner()
-            .voters
-            .into_iter()
-            .map(|member| (member.id, member.name))
-            .collect();
+    ) -> Answer<v1::InitializeResponse> {
+        let voters = request.into_inner().voters.into_iter();
+        let voters: BTreeMap<_, _> = voters.map(|member| (member.id, member.name)).collect();
         if voters.is_empty() {
             return Err(missing("voters"));
         }
@@ -93,20 +88,16 @@ impl Admin for AdminService {
     async fn change_membership(
         &self,
         request: Request<v1::ChangeMembershipRequest>,
-    ) -> Result<Response<v1::ChangeMembershipResponse>, Status> {
+    ) -> Answer<v1::ChangeMembershipResponse> {
         let request = request.into_inner();
         let change = match request.change.ok_or_else(|| missing("change"))? {
-            v1::change_membership_request::Change::AddLearners(add) => Change::AddLearners(
-                add.members
-                    .into_iter()
-                    .map(|member| (member.id, MemberName(member.name)))
-                    .collect(),
-            ),
-            v1::change_membership_request::Change::SetVoters(set) => {
-                Change::SetVoters(set.voters.into_iter().collect())
+            Asked::AddLearners(add) => {
+                let named = |member: v1::Member| (member.id, MemberName(member.name));
+                Change::AddLearners(add.members.into_iter().map(named).collect())
             }
-            v1::change_membership_request::Change::RemoveLearners(remove) => {
-                Change::RemoveLearners(remove.members.into_iter().collect())
+            Asked::SetVoters(set) => Change::SetVoters(set.voters.into_iter().collect()),
+            Asked::RemoveLearners(gone) => {
+                Change::RemoveLearners(gone.members.into_iter().collect())
             }
         };
         let expected = request
@@ -130,7 +121,7 @@ impl Admin for AdminService {
     async fn reserve_members(
         &self,
         request: Request<v1::ReserveMembersRequest>,
-    ) -> Result<Response<v1::ReserveMembersResponse>, Status> {
+    ) -> Answer<v1::ReserveMembersResponse> {
         let request = request.into_inner();
         if request.operation_id.is_empty() || request.operation_id.len() > 64 {
             return Err(Status::invalid_argument(
@@ -151,7 +142,7 @@ impl Admin for AdminService {
     async fn transfer_leader(
         &self,
         request: Request<v1::TransferLeaderRequest>,
-    ) -> Result<Response<v1::TransferLeaderResponse>, Status> {
+    ) -> Answer<v1::TransferLeaderResponse> {
         let request = request.into_inner();
         let running = self.running()?;
         let consensus = &running.consensus;
@@ -171,15 +162,14 @@ impl Admin for AdminService {
         let mut watch = consensus.watch_metrics();
         loop {
             let metrics = watch.current();
-            if let Some(leader_id) = metrics
-                .current_leader
-                .filter(|leader| *leader != metrics.id)
+            if let Some(leader_id) = metrics.current_leader
+                && leader_id != metrics.id
             {
-                let answer = v1::TransferLeaderResponse {
+                let term = metrics.current_term;
+                return Ok(Response::new(v1::TransferLeaderResponse {
                     leader_id,
-                    term: metrics.current_term,
-                };
-                return Ok(Response::new(answer));
+                    term,
+                }));
             }
             let changed = tokio::time::timeout_at(deadline.into(), watch.changed()).await;
             if !matches!(changed, Ok(true)) {
@@ -191,7 +181,7 @@ impl Admin for AdminService {
     async fn set_fenced(
         &self,
         request: Request<v1::SetFencedRequest>,
-    ) -> Result<Response<v1::SetFencedResponse>, Status> {
+    ) -> Answer<v1::SetFencedResponse> {
         self.member
             .fence(request.into_inner().fenced)
             .await
@@ -202,7 +192,7 @@ impl Admin for AdminService {
     async fn raise_feature_level(
         &self,
         request: Request<v1::RaiseFeatureLevelRequest>,
-    ) -> Result<Response<v1::RaiseFeatureLevelResponse>, Status> {
+    ) -> Answer<v1::RaiseFeatureLevelResponse> {
         let level = request.into_inner().level;
         self.running()?
             .raise_feature_level(level)
@@ -214,7 +204,7 @@ impl Admin for AdminService {
     async fn snapshot(
         &self,
         _request: Request<v1::SnapshotRequest>,
-    ) -> Result<Response<v1::SnapshotResponse>, Status> {
+    ) -> Answer<v1::SnapshotResponse> {
         let running = self.running()?;
         let snapshot = running
             .snapshots
@@ -228,10 +218,7 @@ impl Admin for AdminService {
         }))
     }
 
-    async fn backup(
-        &self,
-        request: Request<v1::BackupRequest>,
-    ) -> Result<Response<Self::BackupStream>, Status> {
+    async fn backup(&self, request: Request<v1::BackupRequest>) -> Answer<Self::BackupStream> {
         let running = self.running()?;
         let stream = admin_backup::backup(&self.member, running, request.into_inner())?;
         Ok(Response::new(stream))
@@ -240,15 +227,12 @@ impl Admin for AdminService {
     async fn check_destination(
         &self,
         request: Request<v1::CheckDestinationRequest>,
-    ) -> Result<Response<v1::CheckDestinationResponse>, Status> {
+    ) -> Answer<v1::CheckDestinationResponse> {
         let answer = admin_backup::check(&self.member, request.into_inner()).await?;
         Ok(Response::new(answer))
     }
 
-    async fn ship_log(
-        &self,
-        request: Request<v1::ShipLogRequest>,
-    ) -> Result<Response<Self::ShipLogStream>, Status> {
+    async fn ship_log(&self, request: Request<v1::ShipLogRequest>) -> Answer<Self::ShipLogStream> {
         let running = self.running()?;
         let stream = admin_backup::ship_log(&self.member, running, request.into_inner())?;
         Ok(Response::new(stream))
@@ -257,7 +241,7 @@ impl Admin for AdminService {
     async fn prune_backups(
         &self,
         request: Request<v1::PruneBackupsRequest>,
-    ) -> Result<Response<v1::PruneBackupsResponse>, Status> {
+    ) -> Answer<v1::PruneBackupsResponse> {
         let answer = admin_backup::prune(&self.member, request.into_inner()).await?;
         Ok(Response::new(answer))
     }
@@ -265,7 +249,7 @@ impl Admin for AdminService {
     async fn set_access(
         &self,
         request: Request<v1::SetAccessRequest>,
-    ) -> Result<Response<v1::SetAccessResponse>, Status> {
+    ) -> Answer<v1::SetAccessResponse> {
         let access = request.into_inner().access;
         let access = access.as_ref().map(state::access::read::access).transpose();
         let access = access.map_err(|malformed| Status::invalid_argument(malformed.0))?;
@@ -277,10 +261,8 @@ impl Admin for AdminService {
 impl AdminService {
     fn running(&self) -> Result<Arc<Running>, Status> {
         self.member.running().ok_or_else(|| {
-            Status::failed_precondition(format!(
-                "Raft is not running: the member is {}",
-                self.member.phase_name()
-            ))
+            let phase = self.member.phase_name();
+            Status::failed_precondition(format!("Raft is not running: the member is {phase}"))
         })
     }
 }

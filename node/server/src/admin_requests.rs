@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::Request;
-use axum::middleware::{Next, from_fn};
+use axum::extract::{Request, State};
+use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use tonic::{Code, Status};
 
@@ -13,20 +13,20 @@ use service::metrics::Metrics;
 
 /// Counts all requests, including those whose caller does not wait for the answer.
 pub fn counted(admin: Router, metrics: Arc<Metrics>) -> Router {
-    admin.layer(from_fn(move |request: Request, next: Next| {
-        let method = request.uri().path().rsplit('/').next();
-        let asked = Asked {
-            method: method.unwrap_or_default().to_owned(),
-            is_unknown: false,
-            metrics: metrics.clone(),
-        };
-        async move {
-            let mut asked = asked;
-            let response = next.run(request).await;
-            asked.is_unknown = is_unknown(&response);
-            response
-        }
-    }))
+    admin.layer(from_fn_with_state(metrics, count))
+}
+
+async fn count(State(metrics): State<Arc<Metrics>>, request: Request, next: Next) -> Response {
+    let method = request.uri().path().rsplit('/').next();
+    let mut asked = Asked {
+        method: method.unwrap_or_default().to_owned(),
+        is_unknown: false,
+        metrics,
+    };
+    let response = next.run(request).await;
+    let status = Status::from_header_map(response.headers());
+    asked.is_unknown = status.is_some_and(|status| status.code() == Code::Unimplemented);
+    response
 }
 
 /// Counts its request when it is dropped. Requests for unknown methods are not counted, because labels are
@@ -43,11 +43,6 @@ impl Drop for Asked {
             self.metrics.administered(std::mem::take(&mut self.method));
         }
     }
-}
-
-fn is_unknown(response: &Response) -> bool {
-    let status = Status::from_header_map(response.headers());
-    status.is_some_and(|status| status.code() == Code::Unimplemented)
 }
 
 #[cfg(test)]

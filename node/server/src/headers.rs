@@ -42,29 +42,20 @@ pub fn put(of: &Message, headers: &HeaderMap, asked: &mut Vec<u8>) -> Result<(),
     let Some(field) = of.field("if_revision") else {
         return Ok(());
     };
-    let if_match = headers.get(IF_MATCH).map(|etag| {
-        let revision = revision(text(IF_MATCH.as_str(), etag)?);
-        revision.ok_or_else(|| {
-            Problem::field(
-                IF_MATCH.as_str(),
-                "must be the ETag of the record, such as \"281474976710663\"",
-            )
-        })
-    });
-    let if_none = headers
-        .get(IF_NONE_MATCH)
-        .map(|etag| match etag.as_bytes() {
-            b"*" => Ok(0),
-            _ => Err(Problem::field(
-                IF_NONE_MATCH.as_str(),
-                "must be *, which stands for no record",
-            )),
-        });
-    let mut conditions = if_match.into_iter().chain(if_none);
-    let Some(revision) = conditions.next().transpose()? else {
-        return Ok(());
+    let (if_match, if_none) = (headers.get(IF_MATCH), headers.get(IF_NONE_MATCH));
+    let revision = match (if_match, if_none) {
+        (None, None) => return Ok(()),
+        (Some(etag), _) => revision(text(IF_MATCH.as_str(), etag)?).ok_or_else(|| {
+            let bound = "must be the ETag of the record, such as \"281474976710663\"";
+            Problem::field(IF_MATCH.as_str(), bound)
+        })?,
+        (None, Some(etag)) if etag == "*" => 0,
+        (None, Some(_)) => {
+            let bound = "must be *, which stands for no record";
+            return Err(Problem::field(IF_NONE_MATCH.as_str(), bound));
+        }
     };
-    if conditions.next().is_some() || json::has(asked, field.number) {
+    if if_match.is_some() && if_none.is_some() || json::has(asked, field.number) {
         let bound = "must be given once at most, as a header or as a parameter";
         return Err(Problem::field("if_revision", bound));
     }

@@ -36,13 +36,11 @@ pub async fn answer(
     let (head, body) = request.into_parts();
     let (method, path) = (&head.method, head.uri.path());
     if path == openapi::PATH {
-        return match is_served_by(method, &Method::GET) {
-            true => {
-                let text = openapi::text().into();
-                Ok(respond(StatusCode::OK, "application/json", text))
-            }
-            false => Err(not_allowed(method, path, &[&Method::GET])),
-        };
+        if !is_served_by(method, &Method::GET) {
+            return Err(not_allowed(method, path, &[&Method::GET]));
+        }
+        let text = openapi::TEXT.as_str().into();
+        return Ok(respond(StatusCode::OK, "application/json", text));
     }
     let Found {
         operation,
@@ -139,13 +137,8 @@ fn query(query: &str) -> Result<Vec<(String, String)>, Problem> {
 
 fn decode(text: &str) -> Result<String, Problem> {
     let spaced = text.replace('+', " ");
-    match percent_decode_str(&spaced).decode_utf8() {
-        Ok(text) => Ok(text.into_owned()),
-        Err(_) => Err(Problem::field(
-            "query",
-            "must be UTF-8 once percent-decoded",
-        )),
-    }
+    let decoded = String::from_utf8(percent_decode_str(&spaced).collect());
+    decoded.map_err(|_| Problem::field("query", "must be UTF-8 once percent-decoded"))
 }
 
 /// Reads a whole body, which errors call `name`.

@@ -20,11 +20,7 @@ const LEASED: [&str; 2] = ["id", "key"];
 /// of a task that does not wait.
 const MAY_LACK: [(&str, &str); 2] = [("SettleResponse", "state"), ("Task", "waits_for")];
 
-static TEXT: LazyLock<String> = LazyLock::new(|| document().to_string());
-
-pub fn text() -> &'static str {
-    &TEXT
-}
+pub static TEXT: LazyLock<String> = LazyLock::new(|| document().to_string());
 
 fn document() -> Value {
     let mut schemas = Schemas(Map::new());
@@ -128,7 +124,10 @@ impl Schemas {
             }
             let fields = operation.request.fields.iter();
             let of_query = fields.filter(|field| !outside.contains(&field.name));
-            parameters.extend(of_query.map(|field| self.query_parameter(field, part)));
+            // Items are separated by commas.
+            parameters.extend(of_query.map(|field| {
+                json!({"name": field.name, "in": "query", "schema": self.value(field, part), "explode": false})
+            }));
         }
         let same = headers::of_request(operation.request);
         parameters.extend(same.map(|(header, field)| {
@@ -172,11 +171,6 @@ impl Schemas {
         responses
     }
 
-    fn query_parameter(&mut self, field: &Field, part: Part) -> Value {
-        // Items are separated by commas.
-        json!({"name": field.name, "in": "query", "schema": self.value(field, part), "explode": false})
-    }
-
     /// Returns the schema of a message, or a reference to it.
     fn message(&mut self, of: &'static Message, part: Part) -> Value {
         if !part.is_whole(of) {
@@ -193,26 +187,15 @@ impl Schemas {
         let (mut members, mut required) = (Map::new(), Vec::new());
         for field in of.fields {
             let is_leased = field.within.is_some() && LEASED.contains(&field.name);
-            let (is_asked, is_required) = match part {
+            let is_named = |name: &&str| *name == field.name || is_leased && LEASED.contains(name);
+            let is_required = match (part, &field.kind) {
+                (Part::Request { named }, _) if named.iter().any(is_named) => continue,
                 // Nothing can be done to a lease that is not fully named.
-                Part::Request { named } => {
-                    let is_named =
-                        |name: &&str| *name == field.name || is_leased && LEASED.contains(name);
-                    let is_asked = !named.iter().any(is_named);
-                    (is_asked, field.within.is_some() && !is_leased)
-                }
-                Part::Answer => {
-                    let may_lack = match field.kind {
-                        Kind::Bytes { .. } => true,
-                        Kind::Name(_) => MAY_LACK.contains(&(of.name, field.name)),
-                        _ => field.is_optional,
-                    };
-                    (true, !may_lack)
-                }
+                (Part::Request { .. }, _) => field.within.is_some() && !is_leased,
+                (Part::Answer, Kind::Bytes { .. }) => false,
+                (Part::Answer, Kind::Name(_)) => !MAY_LACK.contains(&(of.name, field.name)),
+                (Part::Answer, _) => !field.is_optional,
             };
-            if !is_asked {
-                continue;
-            }
             members.insert(field.name.to_owned(), self.value(field, part));
             if is_required {
                 required.push(field.name);

@@ -11,23 +11,15 @@ use http::{HeaderMap, Method, Request, StatusCode};
 use super::error::Problem;
 use super::route::{is_served_by, not_allowed};
 
+const HTML: &str = "text/html; charset=utf-8";
+const CSS: &str = "text/css; charset=utf-8";
+const SCRIPT: &str = "text/javascript; charset=utf-8";
+
 /// The path, the type and the text of each file.
 const FILES: [(&str, &str, &str); 3] = [
-    (
-        "/ui/",
-        "text/html; charset=utf-8",
-        include_str!("page/index.html"),
-    ),
-    (
-        "/ui/style.css",
-        "text/css; charset=utf-8",
-        include_str!("page/style.css"),
-    ),
-    (
-        "/ui/script.js",
-        "text/javascript; charset=utf-8",
-        include_str!("page/script.js"),
-    ),
+    ("/ui/", HTML, include_str!("page/index.html")),
+    ("/ui/style.css", CSS, include_str!("page/style.css")),
+    ("/ui/script.js", SCRIPT, include_str!("page/script.js")),
 ];
 
 /// The page runs its own files alone, and talks to nobody but the member that served it. Its icon is in the HTML.

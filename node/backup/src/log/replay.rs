@@ -8,7 +8,7 @@ use std::io;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::segment::Segment;
-use super::ship::{End, first_indexes, read};
+use super::ship::{End, first_indexes, not_continued, read};
 use crate::error::Error;
 use crate::layout::Archive;
 use limits::{
@@ -32,7 +32,7 @@ pub enum Upto {
 }
 
 /// The result of a replay.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Reached {
     pub last: Position,
     pub segments: u64,
@@ -65,10 +65,7 @@ async fn replay_by(
     let archive = walk.archive;
     let mut reached = Reached {
         last: after,
-        segments: 0,
-        wall_time_ms: 0,
-        is_end: false,
-        begins_anew: None,
+        ..Reached::default()
     };
     match upto {
         Upto::Index(index) if index < after.index => {
@@ -82,28 +79,22 @@ async fn replay_by(
     while let Some(segment) = walk.step().await? {
         reached.segments += 1;
         let first_index = segment.head.first_index();
-        let ours = |at: Position| match at.index == after.index && at != after {
-            true => Err(Error::damaged(
-                archive.segment_name(first_index),
-                "its entries contradict the backup",
-            )),
-            false => Ok(()),
+        let ours = |at: Position| {
+            if at.index == after.index && at != after {
+                let object = archive.segment_name(first_index);
+                return Err(Error::damaged(object, "its entries contradict the backup"));
+            }
+            Ok(())
         };
         ours(segment.head.after)?;
         for entry in segment.entries {
             let at = position(entry.log_id);
-            if at.index <= after.index {
-                ours(at)?;
-            }
+            ours(at)?;
             if at.index <= reached.last.index {
                 continue;
             }
             let wall_time_ms = wall_time_ms_of(&entry)?.unwrap_or(reached.wall_time_ms);
-            let is_beyond = match upto {
-                Upto::Latest | Upto::Index(_) => false,
-                Upto::WallTimeMs(moment_ms) => wall_time_ms > moment_ms,
-            };
-            if is_beyond {
+            if matches!(upto, Upto::WallTimeMs(moment_ms) if wall_time_ms > moment_ms) {
                 return Ok(reached);
             }
             each(first_index, entry)?;
@@ -201,6 +192,8 @@ impl<'a> Walk<'a> {
             self.list().await?;
         }
         let segment = match self.next().await {
+            Ok(segment) if self.goes_on(&segment).await? => segment,
+            Ok(_) => return Err(not_continued(self.archive, self.next_index)),
             Err(Error::Missing { object }) => match self.beside().await? {
                 Some(segment) => segment,
                 None => {
@@ -214,16 +207,7 @@ impl<'a> Walk<'a> {
                     };
                 }
             },
-            segment => {
-                let segment = segment?;
-                if !self.goes_on(&segment).await? {
-                    return Err(Error::damaged(
-                        self.archive.segment_name(self.next_index),
-                        "it does not continue the segment before it",
-                    ));
-                }
-                segment
-            }
+            Err(error) => return Err(error),
         };
         self.visited.insert(segment.head.first_index());
         self.next_index = segment.head.last.index + 1;
@@ -273,9 +257,7 @@ impl<'a> Walk<'a> {
                 // Retention has deleted the segment since it was listed.
                 Err(Error::Missing { .. }) => continue,
                 // This old segment is most likely not needed, so its damage must not stop the restore.
-                Err(error @ (Error::Damaged { .. } | Error::Locked { .. }))
-                    if first_index < self.began_index =>
-                {
+                Err(error) if error.is_unreadable() && first_index < self.began_index => {
                     tracing::warn!(%error, "skipping an unreadable segment from before the backup");
                     continue;
                 }
@@ -300,19 +282,20 @@ impl<'a> Walk<'a> {
         if segment.head.after != before.last {
             return Ok(false);
         }
-        let Some(previous) = segment.head.previous.filter(|hash| !before.is(hash)) else {
+        let Some(previous) = segment
+            .head
+            .previous
+            .filter(|hash| before.hash != Some(*hash))
+        else {
             return Ok(true);
         };
         for first_index in self.unvisited() {
             match read(self.archive, first_index).await {
-                Ok(other) => {
-                    let other = End::of_segment(&other);
-                    if other.last == before.last && other.is(&previous) {
-                        return Ok(true);
-                    }
+                Ok(other) if other.head.last == before.last && other.hash == previous => {
+                    return Ok(true);
                 }
-                Err(error) if error.is_final() => {}
-                Err(error) => return Err(error),
+                Err(error) if !error.is_final() => return Err(error),
+                _ => {}
             }
         }
         Ok(false)

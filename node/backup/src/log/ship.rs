@@ -31,7 +31,7 @@ pub struct End {
     pub last: Position,
     pub wall_time_ms: u64,
     /// The hash of the last segment; `None` if the next segment starts a chain.
-    hash: Option<Hash>,
+    pub(super) hash: Option<Hash>,
 }
 
 /// The result of one step.
@@ -59,10 +59,6 @@ impl End {
     /// Returns whether nothing was shipped yet after the backup that the chain starts with.
     pub fn begins_chain(&self) -> bool {
         self.hash.is_none()
-    }
-
-    pub(super) fn is(&self, hash: &Hash) -> bool {
-        self.hash.as_ref() == Some(hash)
     }
 
     pub(super) fn of_segment(segment: &Segment) -> End {
@@ -155,10 +151,7 @@ pub async fn step(archive: &Archive, end: &End, source: &impl Source) -> Result<
         }
         return match other.head.after == end.last {
             true => Ok(Step::Shipped(End::of_segment(&other))),
-            false => Err(Error::damaged(
-                archive.segment_name(from),
-                "it does not continue the segment before it",
-            )),
+            false => Err(not_continued(archive, from)),
         };
     }
     Ok(Step::Shipped(End {
@@ -166,6 +159,11 @@ pub async fn step(archive: &Archive, end: &End, source: &impl Source) -> Result<
         wall_time_ms: head.wall_time_ms,
         hash: Some(encoded.hash),
     }))
+}
+
+pub(super) fn not_continued(archive: &Archive, first_index: u64) -> Error {
+    let object = archive.segment_name(first_index);
+    Error::damaged(object, "it does not continue the segment before it")
 }
 
 /// Returns the error for a bucket whose log has other entries than this store. That happens after the store's
@@ -195,8 +193,7 @@ async fn create(
         return Ok(None);
     }
     match (read(archive, first_index).await, created) {
-        (Ok(found), _) if found.hash == encoded.hash => Ok(None),
-        (Ok(found), _) => Ok(Some(found)),
+        (Ok(found), _) => Ok(Some(found).filter(|found| found.hash != encoded.hash)),
         (Err(Error::Missing { .. }), Err(error)) => Err(error),
         (Err(Error::Missing { .. }), Ok(_)) => Err(Error::unavailable(
             Access::Read,

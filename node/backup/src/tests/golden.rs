@@ -7,7 +7,7 @@ use object_store::path::Path;
 
 use super::entries::log;
 use super::rig::{bucket_over, cut, lineage, name, order, ours};
-use crate::encryption::{Encrypted, Fresh, added_bytes, encrypt};
+use crate::encryption::{Fresh, added_bytes, decrypt, encrypt};
 use crate::error::Error;
 use crate::keys::Key;
 use crate::log::segment::{Head, decode, encode};
@@ -74,10 +74,10 @@ fn an_encrypted_object_keeps_its_golden_bytes_and_no_byte_can_change_unseen() {
     };
     let (path, content) = (Path::from("c-1/1/log/1.segment"), b"a task of ours");
     let object = encrypt(&key, &path, content, &fresh);
-    assert_eq!(object.len(), content.len() + added_bytes(key.id()));
+    assert_eq!(object.len(), content.len() + added_bytes(&key.id));
     let hex: String = object.iter().map(|byte| format!("{byte:02x}")).collect();
     assert!(hex == OBJECT.trim(), "the object now is:\n{hex}");
-    let read = |bytes: Vec<u8>| Encrypted::decode(bytes.into(), "o")?.decrypt(&key, &path, "o");
+    let read = |bytes: Vec<u8>| decrypt(bytes.into(), &path, "o", |_| Ok(key.clone()));
     assert_eq!(read(object.to_vec()).expect("good"), &content[..]);
     for at in 0..object.len() {
         let mut bad = object.to_vec();

@@ -141,7 +141,7 @@ pub fn keys(ids: &[&str]) -> (TempDir, Keys) {
         std::fs::write(folder.path().join(id), secret + "\n").expect("written");
     }
     std::fs::create_dir(folder.path().join("..data")).expect("made");
-    let keys = Keys::new(Some(folder.path().to_owned()));
+    let keys = Keys(Some(folder.path().to_owned()));
     (folder, keys)
 }
 

@@ -105,14 +105,9 @@ fn put_named(of: &Message, named: &Named, out: &mut Vec<u8>) {
     }
 }
 
+/// Parses an object. One that fails is parsed again if it has halves of surrogate pairs to mend.
 fn object(of: &'static Message, named: &Named, json: &[u8]) -> Result<Vec<u8>, Problem> {
-    match parse(of, named, json) {
-        Ok(encoded) => Ok(encoded),
-        Err(problem) => match whole_pairs(json) {
-            Some(mended) => parse(of, named, &mended),
-            None => Err(problem),
-        },
-    }
+    parse(of, named, json).or_else(|problem| parse(of, named, &whole_pairs(json).ok_or(problem)?))
 }
 
 fn parse(of: &'static Message, named: &Named, json: &[u8]) -> Result<Vec<u8>, Problem> {
@@ -124,13 +119,8 @@ fn parse(of: &'static Message, named: &Named, json: &[u8]) -> Result<Vec<u8>, Pr
         named,
         out: &mut out,
     };
-    let read = message
-        .deserialize(serde_path_to_error::Deserializer::new(
-            &mut reader,
-            &mut track,
-        ))
-        .and_then(|()| reader.end());
-    match read {
+    let tracked = serde_path_to_error::Deserializer::new(&mut reader, &mut track);
+    match message.deserialize(tracked).and_then(|()| reader.end()) {
         Ok(()) => Ok(out),
         Err(error) => Err(unreadable::problem(&track.path().to_string(), &error, json)),
     }
@@ -171,7 +161,7 @@ impl<'de> Visitor<'de> for Object<'_> {
                     is_plain = members.next_value_seed(Plain { field, out })?;
                     is_plain
                 }
-                _ => members.next_value_seed(Optional { field, named, out })?,
+                _ => members.next_value_seed(Optional(Item { field, named, out }))?,
             };
             if !is_given {
                 continue;
@@ -276,11 +266,7 @@ impl<'de> DeserializeSeed<'de> for Plain<'_> {
 }
 
 /// Reads the value of a member and returns whether there is one.
-struct Optional<'a> {
-    field: &'static Field,
-    named: &'a Named,
-    out: &'a mut Vec<u8>,
-}
+struct Optional<'a>(Item<'a>);
 
 impl<'de> DeserializeSeed<'de> for Optional<'_> {
     type Value = bool;
@@ -302,9 +288,8 @@ impl<'de> Visitor<'de> for Optional<'_> {
     }
 
     fn visit_some<D: Deserializer<'de>>(self, from: D) -> Result<bool, D::Error> {
-        let Optional { field, named, out } = self;
-        let item = Item { field, named, out };
-        match field.is_list {
+        let Optional(item) = self;
+        match item.field.is_list {
             true => from.deserialize_seq(item)?,
             false => item.deserialize(from)?,
         }
@@ -351,10 +336,8 @@ impl<'de> Visitor<'de> for Item<'_> {
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
         let Item { field, named, out } = self;
         for _ in 0..=BATCH_ITEMS_MAX {
-            if items
-                .next_element_seed(Item { field, named, out })?
-                .is_none()
-            {
+            let item = Item { field, named, out };
+            if items.next_element_seed(item)?.is_none() {
                 return Ok(());
             }
         }

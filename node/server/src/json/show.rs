@@ -8,7 +8,7 @@ use serde::ser::{SerializeMap, Serializer};
 use serde_json::value::RawValue;
 
 use super::check;
-use super::wire::{self, Value, values};
+use super::wire::{self, Value, last_bytes, values};
 use crate::protocol::{self, Field, Kind, Message};
 
 /// A message as JSON.
@@ -30,26 +30,18 @@ impl<'a> Shown<'a> {
     }
 
     fn values(self, field: &Field) -> impl Iterator<Item = Value<'a>> {
-        let outer = match field
-            .within
-            .map(|number| values(self.encoded, number).last())
-        {
+        let outer = match field.within {
+            Some(number) => last_bytes(self.encoded, number),
             None => self.encoded,
-            Some(Some(Value::Bytes(outer))) => outer,
-            Some(_) => &[],
         };
         values(outer, field.number)
     }
 
     /// Returns the bytes of a field as plain JSON if they are JSON, and the message does not say otherwise.
     fn plain(self, bytes: &'a [u8]) -> Option<&'a RawValue> {
-        let is_json = match self.of.field("content_type") {
-            None => true,
-            Some(field) => match self.values(field).last()? {
-                Value::Bytes(content_type) => is_json(std::str::from_utf8(content_type).ok()?),
-                Value::Number(_) => false,
-            },
-        };
+        let is_json = self.of.field("content_type").is_none_or(|field| {
+            std::str::from_utf8(last_bytes(self.encoded, field.number)).is_ok_and(is_json)
+        });
         let text = std::str::from_utf8(bytes).ok()?;
         let is_sound = is_json && check(text).is_ok();
         is_sound.then(|| serde_json::from_str(text).ok())?
@@ -64,10 +56,11 @@ fn is_json(content_type: &str) -> bool {
 
 impl Serialize for Shown<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let of = *self;
         let mut object = serializer.serialize_map(None)?;
         for field in self.of.fields {
             if field.is_list {
-                object.serialize_entry(field.name, &Items { of: *self, field })?;
+                object.serialize_entry(field.name, &Items { of, field })?;
                 continue;
             }
             let value = self.values(field).last();
@@ -84,13 +77,7 @@ impl Serialize for Shown<'_> {
             // The value 0 of an enum stands for none, and the wire leaves it out.
             let has_default = !field.is_optional && !matches!(field.kind, Kind::Name(_));
             if value.is_some() || has_default {
-                let with_bytes = self.with_bytes;
-                let item = Item {
-                    field,
-                    value,
-                    with_bytes,
-                };
-                object.serialize_entry(field.name, &item)?;
+                object.serialize_entry(field.name, &Item { of, field, value })?;
             }
         }
         object.end()
@@ -106,18 +93,14 @@ struct Items<'a> {
 impl Serialize for Items<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let (of, field) = (self.of, self.field);
-        let item = |value| Item {
-            field,
-            value: Some(value),
-            with_bytes: of.with_bytes,
-        };
+        let item = |value| Item { of, field, value };
         let values = of.values(field);
         match field.kind {
             Kind::Text | Kind::Bytes { .. } | Kind::Message(_) => {
-                serializer.collect_seq(values.map(item))
+                serializer.collect_seq(values.map(Some).map(item))
             }
             // Several numbers share one field on the wire.
-            _ => serializer.collect_seq(values.flat_map(numbers).map(item)),
+            _ => serializer.collect_seq(values.flat_map(numbers).map(Some).map(item)),
         }
     }
 }
@@ -133,9 +116,9 @@ fn numbers(value: Value<'_>) -> impl Iterator<Item = Value<'_>> {
 
 /// One value of a field. Without a value, the field has its default.
 struct Item<'a> {
+    of: Shown<'a>,
     field: &'static Field,
     value: Option<Value<'a>>,
-    with_bytes: bool,
 }
 
 impl Serialize for Item<'_> {
@@ -157,7 +140,7 @@ impl Serialize for Item<'_> {
                 None => serializer.serialize_u64(number),
             },
             Kind::Message(index) => {
-                Shown::new(protocol::at(*index), bytes, self.with_bytes).serialize(serializer)
+                Shown::new(protocol::at(*index), bytes, self.of.with_bytes).serialize(serializer)
             }
         }
     }

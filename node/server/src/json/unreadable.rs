@@ -12,19 +12,16 @@ pub fn whole_pairs(json: &[u8]) -> Option<Vec<u8>> {
     let mut at = 0;
     while let Some(escape) = json[at..].iter().position(|byte| *byte == b'\\') {
         at += escape;
-        let is_half = match (unit(json, at), unit(json, at + 6)) {
-            (Some(0xd800..0xdc00), Some(0xdc00..0xe000)) => {
-                at += 12;
-                continue;
+        let escape_bytes = match (unit(json, at), unit(json, at + 6)) {
+            (Some(0xd800..0xdc00), Some(0xdc00..0xe000)) => 12,
+            (Some(0xd800..0xe000), _) => {
+                let mended = mended.get_or_insert_with(|| json.to_vec());
+                mended[at..at + 6].copy_from_slice(b"\\ufffd");
+                6
             }
-            (Some(0xd800..0xe000), _) => true,
-            _ => false,
+            _ => 2,
         };
-        if is_half {
-            let mended = mended.get_or_insert_with(|| json.to_vec());
-            mended[at..at + 6].copy_from_slice(b"\\ufffd");
-        }
-        at = json.len().min(at + 2);
+        at = json.len().min(at + escape_bytes);
     }
     mended
 }

@@ -434,26 +434,17 @@ function children(task) {
 // Says what a task waits for, or how it ended.
 function why(task) {
   const hindrance = HINDRANCES[task.waits_for];
-  switch (task.state) {
-    case "PENDING":
-      return ["Pending: it waits until its children are finished."];
-    case "SCHEDULED":
-      return ["Scheduled: no worker gets it before ", time(task.not_before_ms), "."];
-    case "AVAILABLE":
-      return [`Available: it waits${hindrance ? `, because ${hindrance}` : " for a worker"}.`];
-    case "RUNNING":
-      return [`Running: ${task.worker ? `worker ${task.worker}` : "a worker"} has it for attempt ${task.attempts} of ${task.attempts_max}.`];
-    case "RETRYABLE":
-      return ["Retryable: it has failed or lost its worker, and waits for its next attempt."];
-    case "COMPLETED":
-      return ["Completed."];
-    case "DISCARDED":
-      return ["Discarded: it has failed, and is not tried again."];
-    case "CANCELLED":
-      return ["Cancelled: it does not run."];
-    default:
-      return [word(task.state)];
-  }
+  const words = {
+    PENDING: ["Pending: it waits until its children are finished."],
+    SCHEDULED: ["Scheduled: no worker gets it before ", time(task.not_before_ms), "."],
+    AVAILABLE: [`Available: it waits${hindrance ? `, because ${hindrance}` : " for a worker"}.`],
+    RUNNING: [`Running: ${task.worker ? `worker ${task.worker}` : "a worker"} has it for attempt ${task.attempts} of ${task.attempts_max}.`],
+    RETRYABLE: ["Retryable: it has failed or lost its worker, and waits for its next attempt."],
+    COMPLETED: ["Completed."],
+    DISCARDED: ["Discarded: it has failed, and is not tried again."],
+    CANCELLED: ["Cancelled: it does not run."],
+  };
+  return words[task.state] ?? [word(task.state)];
 }
 
 function history(task) {

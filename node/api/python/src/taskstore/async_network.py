@@ -48,8 +48,7 @@ class AsyncConnection(asyncio.Protocol):
         try:
             return (await asyncio.wait_for(opening, seconds))[1]
         except asyncio.TimeoutError:
-            message = f"{send.member} has accepted no connection in time"
-            raise TimeoutError(message) from None
+            raise TimeoutError(f"{send.member} has accepted no connection in time") from None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Begin."""
@@ -65,8 +64,6 @@ class AsyncConnection(asyncio.Protocol):
 
     def connection_lost(self, error: Exception | None) -> None:
         """End the answer, or the wait for it."""
-        if self._asked is None:
-            return
         if isinstance(error, OSError):
             self._fail(error)
         else:

@@ -15,7 +15,7 @@ import logging
 import random
 import time
 from collections.abc import Generator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Any, NamedTuple, TypeAlias, TypeVar
 from urllib.parse import urlencode
@@ -139,7 +139,10 @@ class Trouble:
     def of(cls, url: str, reply: Answer | NoAnswer | None) -> Trouble:
         """Judge what came back from a member."""
         if not isinstance(reply, Answer):
-            return cls._of_silence(url, reply or NoAnswer(Silence.LOST, "no answer"))
+            silence = reply or NoAnswer(Silence.LOST, "no answer")
+            error = error_of("UNREACHABLE", f"{url}: {silence.text}")
+            verdict = Verdict.FINAL if silence.why is Silence.REFUSED else Verdict.RETRY_ELSEWHERE
+            return cls(error, verdict, is_in_doubt=silence.why is Silence.LOST)
         reason, detail, facts = _problem(reply)
         seconds = reply.headers.get("retry-after", "")
         retry_after = float(seconds) if seconds.isdecimal() else 0.0
@@ -155,12 +158,6 @@ class Trouble:
             verdict = Verdict.RETRY
         return cls(error_of(reason, detail, facts), verdict, reason == "OUTCOME_UNKNOWN", retry_after)
 
-    @classmethod
-    def _of_silence(cls, url: str, silence: NoAnswer) -> Trouble:
-        error = error_of("UNREACHABLE", f"{url}: {silence.text}")
-        verdict = Verdict.FINAL if silence.why is Silence.REFUSED else Verdict.RETRY_ELSEWHERE
-        return cls(error, verdict, is_in_doubt=silence.why is Silence.LOST)
-
 
 def _problem(answer: Answer) -> tuple[str, str, dict[str, object]]:
     try:
@@ -172,17 +169,13 @@ def _problem(answer: Answer) -> tuple[str, str, dict[str, object]]:
         return "", answer.content[:200].decode(errors="replace"), {}
 
 
-@dataclass
 class Pauses:
-    """How long one request waits before each retry."""
+    """The pauses of one request before each retry."""
 
-    members: int
-    left: int = field(init=False)
-    back_off: float = BACK_OFF_MIN
-
-    def __post_init__(self) -> None:
+    def __init__(self, members: int) -> None:
         # Several members may be behind one address, so one retry comes at once even then.
-        self.members = self.left = max(self.members - 1, 1)
+        self.members = self.left = max(members - 1, 1)
+        self.back_off = BACK_OFF_MIN
 
     def after(self, trouble: Trouble) -> float:
         """Return the next pause. A member that was not asked yet may be ready, so it is asked at once."""
@@ -202,6 +195,8 @@ class Members:
         self._token_file = token_file
         self._urls = urls
         self._seconds = seconds
+        # Threads may change both numbers at once without harm: the next answer puts them right. A lock that
+        # another thread holds while the process forks would never be free in the new one.
         self._current = 0
         self._incarnation = 0
 
@@ -226,7 +221,7 @@ class Members:
             headers = {**self._headers(is_turned_away), **shown(self._token_file, url)}
             reply = yield Send(request.method, url, path, content, headers, timeout, deadline)
             if isinstance(reply, Answer):
-                self._hear(reply)
+                self._incarnation = max(self._incarnation, int(reply.headers.get(INCARNATION, "0")))
                 if reply.status < 300:  # noqa: PLR2004
                     return json.loads(reply.content)
             trouble = Trouble.of(url, reply)
@@ -236,8 +231,9 @@ class Members:
                 continue
             is_in_doubt |= request.changes and trouble.is_in_doubt
             is_turned_away = trouble.error.reason in {"NO_LEADER", "NOT_READY"}
-            if trouble.verdict is Verdict.RETRY_ELSEWHERE:
-                self._leave(member)
+            # Another request may have gone on to the next member already.
+            if trouble.verdict is Verdict.RETRY_ELSEWHERE and self._current == member:
+                self._current = (member + 1) % len(self._urls)
             pause = pauses.after(trouble)
             now = time.monotonic()
             if trouble.verdict is Verdict.FINAL or now + pause >= deadline:
@@ -260,17 +256,6 @@ class Members:
         if is_turned_away:
             headers["connection"] = "close"
         return headers
-
-    # Threads may change both numbers at once without harm: the next answer puts them right. A lock that
-    # another thread holds while the process forks would never be free in the new one.
-
-    def _hear(self, answer: Answer) -> None:
-        self._incarnation = max(self._incarnation, int(answer.headers.get(INCARNATION, "0")))
-
-    def _leave(self, member: int) -> None:
-        """Go on to the next member, unless another request did so before."""
-        if self._current == member:
-            self._current = (member + 1) % len(self._urls)
 
 
 def _after_doubt(trouble: Trouble) -> StoreError:

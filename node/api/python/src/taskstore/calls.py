@@ -249,8 +249,7 @@ class TaskCalls(Requests):
                 return task.result
             if task.is_finished:
                 raise TaskFailedError(task)
-        message = f"task {task_id} is {task.state} after {timeout} s"
-        raise TimeoutError(message)
+        raise TimeoutError(f"task {task_id} is {task.state} after {timeout} s")
 
     @Call
     def tasks(

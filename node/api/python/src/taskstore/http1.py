@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple, TypeAlias, TypeVar
 
 from .attempts import Answer, Send
@@ -33,10 +34,9 @@ def written(send: Send) -> bytes:
     """Return a request with its headers and body in one piece."""
     lines = [f"{send.method} {send.path} HTTP/1.1", f"host: {send.member.partition('://')[2]}"]
     lines += [f"{name}: {value}" for name, value in send.headers.items()]
-    if send.content is None:
-        return "\r\n".join([*lines, "", ""]).encode("ascii")
-    lines.append(f"content-length: {len(send.content)}")
-    return "\r\n".join([*lines, "", ""]).encode("ascii") + send.content
+    if send.content is not None:
+        lines.append(f"content-length: {len(send.content)}")
+    return "\r\n".join([*lines, "", ""]).encode("ascii") + (send.content or b"")
 
 
 def reading() -> Reading[Received]:
@@ -48,8 +48,7 @@ def reading() -> Reading[Received]:
         first, *lines = head.decode("latin-1").split("\r\n")
         version, _, words = first.partition(" ")
         if not version.startswith("HTTP/1.") or not words[:3].isdecimal():
-            message = f"the answer is not one of HTTP/1.1: {first[:80]!r}"
-            raise ConnectionError(message)
+            raise ConnectionError(f"the answer is not one of HTTP/1.1: {first[:80]!r}")
         status = int(words[:3])
     headers = {}
     for line in lines:
@@ -72,8 +71,7 @@ def _until(mark: bytes, rest: bytes) -> Reading[tuple[bytes, bytes]]:
     """Return what comes before a mark, and after it."""
     while (end := rest.find(mark)) < 0:
         if len(rest) > HEAD_BYTES_MAX:
-            message = f"the answer has headers of more than {HEAD_BYTES_MAX} bytes"
-            raise ConnectionError(message)
+            raise ConnectionError(f"the answer has headers of more than {HEAD_BYTES_MAX} bytes")
         rest += yield from _more()
     return rest[:end], rest[end + len(mark) :]
 
@@ -114,17 +112,12 @@ def _all(rest: bytes) -> Reading[bytes]:
 def _more() -> Reading[bytes]:
     piece = yield
     if not piece:
-        message = "the connection was closed before the end of the answer"
-        raise ConnectionError(message)
+        raise ConnectionError("the connection was closed before the end of the answer")
     return piece
 
 
 def _size(text: str, base: int) -> int:
-    if not text.isalnum() or not text.isascii():
-        message = f"the answer has a body of {text[:80]!r} bytes"
-        raise ConnectionError(message)
-    try:
-        return int(text, base)
-    except ValueError:
-        message = f"the answer has a body of {text[:80]!r} bytes"
-        raise ConnectionError(message) from None
+    if text.isalnum() and text.isascii():
+        with suppress(ValueError):
+            return int(text, base)
+    raise ConnectionError(f"the answer has a body of {text[:80]!r} bytes")

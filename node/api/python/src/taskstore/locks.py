@@ -6,27 +6,30 @@ import asyncio
 import logging
 import threading
 import time
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from .errors import LeaseLostError, StoreError, TaskNotFoundError
+from .records import Lease, RecordCalls
 
 if TYPE_CHECKING:
-    from .records import Lease
-    from .store import AsyncStore, Store
+    from .attempts import Flow
+    from .store import AsyncStore, Store  # noqa: F401  They are the arguments of `_Held`.
 
+S = TypeVar("S", bound=RecordCalls)
 log = logging.getLogger("taskstore")
 
 REST_SECONDS = 1.0
 """Pause after an extend that failed."""
 
 
-class _Held:
-    """What is known about the lease."""
+class _Held(Generic[S]):
+    """The state of a lock, and the steps that both clients carry out for it."""
 
     lease: Lease
     """Proves to `put`, `delete` and `write` that the lock is held."""
 
-    def __init__(self, key: str, length: float, options: dict[str, Any]) -> None:
+    def __init__(self, store: S, key: str, length: float, options: dict[str, Any]) -> None:
+        self._store = store
         self._key = key
         self._length = length
         self._options = {**options, "lease": length}
@@ -39,8 +42,8 @@ class _Held:
         """
         return self._is_refused or time.monotonic() >= self._limit
 
-    def _taken(self, lease: Lease, asked: float) -> None:
-        self.lease = lease
+    def _take(self) -> Flow[None]:
+        self.lease, asked = yield from self._store._take(self._key, **self._options)
         self._is_refused = False
         self._count_from(asked)
 
@@ -49,7 +52,9 @@ class _Held:
         self._due = asked + self._length / 3
         self._limit = asked + self._length * 0.9
 
-    def _extended(self, asked: float) -> None:
+    def _extend(self, lease: Lease) -> Flow[None]:
+        asked = time.monotonic()
+        yield from RecordCalls.extend_lease(self._store, lease, self._length, deadline=self._limit - asked)
         if not self.is_lost:  # The block may know already.
             self._count_from(asked)
 
@@ -62,38 +67,33 @@ class _Held:
         self._is_refused = isinstance(error, LeaseLostError | TaskNotFoundError)
         self._due = min(time.monotonic() + min(REST_SECONDS, self._length / 10), self._limit)
 
-    def _end_block(self, raised: object) -> bool:
-        """Return whether there is a lease to release. A block that ended well learns if it was not alone."""
-        if self.is_lost and raised is None:
-            raise LeaseLostError("LEASE_LOST", f"the lock {self._key} was lost before its block ended")
-        return not self.is_lost
+    def _release(self, raised: object) -> Flow[None]:
+        """End the lease. Only a block that ended well learns of an error, which would hide its own."""
+        if self.is_lost:
+            if raised is None:
+                raise LeaseLostError("LEASE_LOST", f"the lock {self._key} was lost before its block ended")
+            return
+        try:
+            yield from RecordCalls.release_lease(self._store, self.lease)
+        except StoreError as error:
+            if raised is None:
+                raise
+            log.warning("the lock %s could not be released: %s", self._key, error)
 
-    def _not_released(self, error: StoreError, raised: object) -> None:
-        """Raise the error of a release, unless that would hide the one with which the block ended."""
-        if raised is None:
-            raise error
-        log.warning("the lock %s could not be released: %s", self._key, error)
 
-
-class Lock(_Held):
+class Lock(_Held["Store"]):
     """A lock for `with`, made by `Store.lock`."""
 
-    def __init__(self, store: Store, key: str, length: float, options: dict[str, Any]) -> None:
-        super().__init__(key, length, options)
-        self._store = store
-
     def __enter__(self) -> Lock:
-        self._taken(*self._store.run(self._store._take(self._key, **self._options)))
+        self._store.run(self._take())
         self._is_over = threading.Event()
         threading.Thread(target=self._keep, args=(self.lease, self._is_over), daemon=True).start()
         return self
 
     def _keep(self, lease: Lease, is_over: threading.Event) -> None:
         while not is_over.wait(self._pause()) and not self.is_lost:
-            asked = time.monotonic()
             try:
-                self._store.extend_lease(lease, self._length, deadline=self._limit - asked)
-                self._extended(asked)
+                self._store.run(self._extend(lease))
             except StoreError as error:
                 if not is_over.is_set():
                     self._not_extended(error)
@@ -102,22 +102,14 @@ class Lock(_Held):
 
     def __exit__(self, _: object, raised: object, __: object) -> None:
         self._is_over.set()
-        if self._end_block(raised):
-            try:
-                self._store.release_lease(self.lease)
-            except StoreError as error:
-                self._not_released(error, raised)
+        self._store.run(self._release(raised))
 
 
-class AsyncLock(_Held):
+class AsyncLock(_Held["AsyncStore"]):
     """A lock for `async with`, made by `AsyncStore.lock`."""
 
-    def __init__(self, store: AsyncStore, key: str, length: float, options: dict[str, Any]) -> None:
-        super().__init__(key, length, options)
-        self._store = store
-
     async def __aenter__(self) -> AsyncLock:
-        self._taken(*await self._store.run(self._store._take(self._key, **self._options)))
+        await self._store.run(self._take())
         self._keeping = asyncio.create_task(self._keep())
         return self
 
@@ -126,17 +118,11 @@ class AsyncLock(_Held):
             await asyncio.sleep(self._pause())
             if self.is_lost:
                 return log.warning("the lock %s is lost", self._key)
-            asked = time.monotonic()
             try:
-                await self._store.extend_lease(self.lease, self._length, deadline=self._limit - asked)
-                self._extended(asked)
+                await self._store.run(self._extend(self.lease))
             except StoreError as error:
                 self._not_extended(error)
 
     async def __aexit__(self, _: object, raised: object, __: object) -> None:
         self._keeping.cancel()
-        if self._end_block(raised):
-            try:
-                await self._store.release_lease(self.lease)
-            except StoreError as error:
-                self._not_released(error, raised)
+        await self._store.run(self._release(raised))

@@ -7,6 +7,7 @@ import socket
 import ssl
 import threading
 import time
+from contextlib import suppress
 from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
@@ -141,8 +142,7 @@ def _left(send: Send) -> float:
     """Return how long the next step of an attempt may take."""
     left = send.end - time.monotonic()
     if left <= 0:
-        message = "the time for the attempt is over"
-        raise TimeoutError(message)
+        raise TimeoutError("the time for the attempt is over")
     return min(send.timeout, left)
 
 
@@ -151,11 +151,8 @@ def _addresses(host: str, port: int, seconds: float) -> list[str]:
 
     The system's look-up of a name knows no time limit, so a thread of its own waits for it.
     """
-    try:
+    with suppress(socket.gaierror):
         socket.getaddrinfo(host, port, flags=socket.AI_NUMERICHOST)
-    except socket.gaierror:
-        pass
-    else:
         return [host]
     answers: SimpleQueue[list[str] | OSError] = SimpleQueue()
 
@@ -170,8 +167,7 @@ def _addresses(host: str, port: int, seconds: float) -> list[str]:
     try:
         answer = answers.get(timeout=max(seconds, 0))
     except Empty:
-        message = f"no name server has answered where {host} is"
-        raise TimeoutError(message) from None
+        raise TimeoutError(f"no name server has answered where {host} is") from None
     if isinstance(answer, OSError):
         raise answer
     return answer

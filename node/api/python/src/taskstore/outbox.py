@@ -31,14 +31,11 @@ class Outbox(Generic[I, R]):
     async def add(self, item: I) -> R:
         """Send an item. Return its own result, or raise its own error."""
         answer: asyncio.Future[R] = asyncio.get_running_loop().create_future()
-        self._put(item, answer)
+        self.put(item, answer)
         return await answer
 
-    def put(self, item: I, refused: Callable[[I], object]) -> None:
-        """Send an item whose result nobody needs. Call the function with it after an error."""
-        self._put(item, refused)
-
-    def _put(self, item: I, answer: asyncio.Future[R] | Callable[[I], object]) -> None:
+    def put(self, item: I, answer: asyncio.Future[R] | Callable[[I], object]) -> None:
+        """Send an item. A future gets its result or error; a function gets the item after an error."""
         self._waiting.append((item, answer))
         if self._sending is None:
             self._sending = asyncio.create_task(self._send_all())

@@ -76,8 +76,7 @@ class Process(asyncio.Protocol):
             self._end()
         if not self._tasks.recv(1) and not self.is_stopped:
             self._close()
-            message = "a process for handlers could not import the program; its own error is above"
-            raise RuntimeError(message)
+            raise RuntimeError("a process for handlers could not import the program; its own error is above")
 
     def _watch(self) -> None:
         """Wait for its end, and kill what its handlers have started: that holds the socket open, too."""

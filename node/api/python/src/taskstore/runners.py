@@ -102,7 +102,7 @@ class Threads:
 
     def __init__(self, count: int) -> None:
         self.queued = count
-        self._jobs: SimpleQueue[tuple[Future[Outcome], Callable[[], Outcome]] | None] = SimpleQueue()
+        self._jobs: SimpleQueue[tuple[Future[Outcome], Handler, Task] | None] = SimpleQueue()
         self._count = count
         self._numbers = itertools.count()
         self._abandoned: set[Future[Outcome]] = set()
@@ -115,11 +115,11 @@ class Threads:
 
     def _work(self) -> None:
         while job := self._jobs.get():
-            ended, work = job
+            ended, handler, task = job
             if not ended.set_running_or_notify_cancel():
                 continue
             try:
-                ended.set_result(work())
+                ended.set_result(finish(handler, task))
             except BaseException as error:  # The worker ends with it.
                 ended.set_exception(error)
             with self._lock:
@@ -136,15 +136,10 @@ class Threads:
         self._add_thread()
         return True
 
-    def start(self, work: Callable[[], Outcome]) -> Future[Outcome]:
-        """Do this in the next free thread."""
-        ended: Future[Outcome] = Future()
-        self._jobs.put((ended, work))
-        return ended
-
     def run(self, handler: Handler, task: Task) -> Run:
         """Run a handler in a thread."""
-        ended = self.start(lambda: finish(handler, task))
+        ended: Future[Outcome] = Future()
+        self._jobs.put((ended, handler, task))
         return Run(ended, leave=ended.cancel, cancel=ended.cancel, abandon=lambda: self._abandon(ended))
 
     def close(self) -> None:

@@ -53,31 +53,26 @@ class Settings:
             or parts.path.strip("/")
             or parts.query
         ):
-            message = f"the endpoint {endpoint!r} must be host:port"
-            raise ValueError(message)
+            raise ValueError(f"the endpoint {endpoint!r} must be host:port")
         if parts.scheme == "http" and self.ca_file:
-            message = f"the endpoint {endpoint!r} does not use TLS, but a CA file is given"
-            raise ValueError(message)
+            raise ValueError(f"the endpoint {endpoint!r} does not use TLS, but a CA file is given")
         host = f"[{parts.hostname}]" if ":" in parts.hostname else parts.hostname
         return f"{parts.scheme}://{host}:{parts.port or PORT}"
 
     def check(self) -> None:
         """Raise an error for settings that can never work, before the first request."""
         if bool(self.certificate_file) != bool(self.key_file):
-            message = "a certificate file and its key file must be given together"
-            raise ValueError(message)
+            raise ValueError("a certificate file and its key file must be given together")
         if any(url.startswith("https:") for url in self.urls):
             self.trust()
         elif self.certificate_file:
-            message = "a certificate file needs a CA file: without it there is no TLS"
-            raise ValueError(message)
+            raise ValueError("a certificate file needs a CA file: without it there is no TLS")
 
     def trust(self) -> ssl.SSLContext:
         """Return the TLS settings for one connection, from the files as they are now."""
         for name in filter(None, (self.ca_file, self.certificate_file, self.key_file)):
             if not Path(name).is_file():
-                message = f"there is no file {name}"
-                raise FileNotFoundError(message)
+                raise FileNotFoundError(f"there is no file {name}")
         context = ssl.create_default_context(cafile=self.ca_file)
         # From version 3.13 on, Python refuses CAs without extensions that many private ones lack.
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT

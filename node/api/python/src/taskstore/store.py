@@ -6,7 +6,7 @@ import asyncio
 import os
 import socket
 import time
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from .async_network import AsyncConnections
 from .attempts import Answer, Flow, NoAnswer, Send
@@ -21,16 +21,19 @@ from .watch import Watch
 from .wire import Seconds, milliseconds
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Iterator, Sequence
+    from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 
 T = TypeVar("T")
+L = TypeVar("L")
 
 DEADLINE_SECONDS = 30.0
 """How long a call is tried again, beside the time that it may wait."""
 LOCK_SECONDS = 30.0
 
 
-class _Client(TaskCalls, QueueCalls, ScheduleCalls, RecordCalls):
+class _Client(TaskCalls, QueueCalls, ScheduleCalls, RecordCalls, Generic[L]):
+    _lock_class: Callable[[Any, str, float, dict[str, Any]], L]
+
     def __init__(
         self,
         endpoints: str | Sequence[str] | None = None,
@@ -55,13 +58,32 @@ class _Client(TaskCalls, QueueCalls, ScheduleCalls, RecordCalls):
         super().__init__(settings, deadline)
         self._by_process: dict[int, Connections] = {}
 
+    def lock(
+        self,
+        key: str,
+        *,
+        wait: Seconds | None = None,
+        lease: Seconds = LOCK_SECONDS,
+        holder: str = "",
+        drop: bool = True,
+    ) -> L:
+        """Hold a lock for a `with` block, or on asyncio `async with`. It is a lease on the record of this key.
 
-class Store(_Client):
+        Wait up to `wait` for the lock, then raise `ConflictError`. Without `wait`, wait without end.
+        The record goes with the lock. With `drop=False` its value stays for the next holder.
+        """
+        options = {"wait": wait, "holder": holder or socket.gethostname(), "drop": drop}
+        return self._lock_class(self, key, milliseconds(lease) / 1_000, options)
+
+
+class Store(_Client[Lock]):
     """A store, for producers and for scripts. Its calls wait for the answer, and threads may share it.
 
     Settings that are not given come from the environment: `TASKSTORE_ENDPOINTS`, `TASKSTORE_CA_FILE` and so
     on.
     """
+
+    _lock_class = Lock
 
     def run(self, flow: Flow[T]) -> T:
         """Carry out the steps of a call."""
@@ -77,31 +99,11 @@ class Store(_Client):
             return end.value  # type: ignore[no-any-return]
 
     def _send(self, send: Send) -> Answer | NoAnswer:
-        return self._connections().send(send)
-
-    def _connections(self) -> Connections:
-        """Return the connections of this process. A forked one must not share those of its parent."""
+        # A forked process must not share the connections of its parent.
         process = os.getpid()
         opened = self._by_process.get(process)
         # Threads that come here at the same time all use what the first of them has made.
-        return opened or self._by_process.setdefault(process, Connections(self.settings))
-
-    def lock(
-        self,
-        key: str,
-        *,
-        wait: Seconds | None = None,
-        lease: Seconds = LOCK_SECONDS,
-        holder: str = "",
-        drop: bool = True,
-    ) -> Lock:
-        """Hold a lock for a `with` block. It is a lease on the record of this key.
-
-        Wait up to `wait` for the lock, then raise `ConflictError`. Without `wait`, wait without end.
-        The record goes with the lock. With `drop=False` its value stays for the next holder.
-        """
-        options = {"wait": wait, "holder": holder or socket.gethostname(), "drop": drop}
-        return Lock(self, key, milliseconds(lease) / 1_000, options)
+        return (opened or self._by_process.setdefault(process, Connections(self.settings))).send(send)
 
     def watch(self, prefix: str = "") -> Iterator[dict[str, Record]]:
         """Yield all records whose keys start like this, by key: at once, and again after changes.
@@ -125,9 +127,10 @@ class Store(_Client):
         self.close()
 
 
-class AsyncStore(_Client):
+class AsyncStore(_Client[AsyncLock]):
     """A store, for programs on asyncio. It has the calls of `Store`, and each is awaited."""
 
+    _lock_class = AsyncLock
     _connections: AsyncConnections | None = None
 
     async def run(self, flow: Flow[T]) -> T:
@@ -149,23 +152,6 @@ class AsyncStore(_Client):
         if self._connections is None or self._connections.loop is not loop:
             self._connections = AsyncConnections(loop, self.settings)
         return await self._connections.send(send)
-
-    def lock(
-        self,
-        key: str,
-        *,
-        wait: Seconds | None = None,
-        lease: Seconds = LOCK_SECONDS,
-        holder: str = "",
-        drop: bool = True,
-    ) -> AsyncLock:
-        """Hold a lock for an `async with` block. It is a lease on the record of this key.
-
-        Wait up to `wait` for the lock, then raise `ConflictError`. Without `wait`, wait without end.
-        The record goes with the lock. With `drop=False` its value stays for the next holder.
-        """
-        options = {"wait": wait, "holder": holder or socket.gethostname(), "drop": drop}
-        return AsyncLock(self, key, milliseconds(lease) / 1_000, options)
 
     async def watch(self, prefix: str = "") -> AsyncIterator[dict[str, Record]]:
         """Yield all records whose keys start like this, by key: at once, and again after changes.

@@ -19,10 +19,8 @@ def shown(file: str | None, url: str) -> dict[str, str]:
 
     Nothing is shown where others could read it on its way.
     """
-    if not _is_private(url):
-        return {}
     name = file or USUAL_FILE
-    if not os.access(name, os.R_OK):
+    if not _is_private(url) or not os.access(name, os.R_OK):
         return {}
     try:
         found = os.stat(name)  # noqa: PTH116  A `Path` takes five times as long, at each call.
@@ -30,8 +28,7 @@ def shown(file: str | None, url: str) -> dict[str, str]:
     except OSError:
         return {}
     if not token.isascii() or not token.isprintable():
-        message = f"the token in {name} must be one line of printable ASCII characters"
-        raise error_of("TOKEN_INVALID", message)
+        raise error_of("TOKEN_INVALID", f"the token in {name} must be one line of printable ASCII characters")
     return {"authorization": f"Bearer {token}"} if token else {}
 
 

@@ -78,16 +78,13 @@ class Worker:
         Queues take turns. While both have tasks, one with `weight=3` gets three times as many as one with 1.
         """
         if not 0 < weight < float("inf"):
-            message = f"the weight of the queue {queue} must be greater than 0, and is {weight}"
-            raise ValueError(message)
+            raise ValueError(f"the weight of the queue {queue} must be greater than 0, and is {weight}")
 
         def add(function: H) -> H:
             if queue in self._handlers:
-                message = f"the queue {queue} has a handler already"
-                raise ValueError(message)
+                raise ValueError(f"the queue {queue} has a handler already")
             if len(self._handlers) == CLAIM_QUEUES_MAX:
-                message = f"a worker has at most {CLAIM_QUEUES_MAX} queues"
-                raise ValueError(message)
+                raise ValueError(f"a worker has at most {CLAIM_QUEUES_MAX} queues")
             self._handlers[queue] = function
             self._weights[queue] = weight
             return function
@@ -120,8 +117,7 @@ class Worker:
     async def serve(self) -> None:
         """Work within a program on asyncio, until `stop` is called or this is cancelled."""
         if not self._handlers:
-            message = "the worker has no handler: decorate a function with @worker.handler(queue)"
-            raise ValueError(message)
+            raise ValueError("the worker has no handler: decorate a function with @worker.handler(queue)")
         loop = asyncio.get_running_loop()
         functions = [one for one in self._handlers.values() if not inspect.iscoroutinefunction(one)]
         pool = Processes(self._options.concurrency) if self._processes else Threads(self._options.concurrency)
