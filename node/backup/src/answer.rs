@@ -15,7 +15,7 @@ use super::error::Access;
 use super::http::Redirect;
 use limits::BACKUP_REASON_CHARS_MAX;
 
-/// What an error means for the caller.
+/// The meaning of an error for the caller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Meaning {
     /// A retry may succeed.

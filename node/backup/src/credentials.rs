@@ -13,7 +13,7 @@ use limits::{BACKUP_CREDENTIAL_BYTES_MAX, NAME_CHARS_MAX};
 /// A provider's usual variables. A Secret has a file for each, and the environment has them as they are.
 #[derive(Debug)]
 pub struct Provider {
-    /// How the names begin. Other variables are never read.
+    /// The prefixes of the names. Other variables are never read.
     begins: &'static [&'static str],
     /// The names that messages suggest.
     usual: &'static [&'static str],
@@ -37,7 +37,7 @@ pub const AZURE: Provider = Provider {
     ],
 };
 
-/// Where credentials come from.
+/// The source of credentials.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Credentials {
     /// The environment and the pod's identity, found as the provider's own tools find them.

@@ -69,9 +69,7 @@ pub async fn drill(archive: &Archive, folder: &Path, noted: &Noted) -> Result<Dr
             is_same(&replayed.facts, &newest).map_err(|reason| Error::damaged(object, reason))?;
             drilled.compared = Some(before.name);
         }
-        Err(Error::Missing { object }) if object.ends_with(".segment") => {
-            drilled.gap = Some(object)
-        }
+        Err(Error::Missing { object }) if is_segment(&object) => drilled.gap = Some(object),
         Err(error) => return Err(error),
     }
     Ok(drilled)
@@ -90,6 +88,11 @@ fn nobody(lineage: &Lineage) -> Successor {
         name: MemberName("drill".into()),
         log: Geometry::for_budget(LOG_BUDGET_BYTES_MIN),
     }
+}
+
+/// Returns whether the object is a segment of the log and not part of a backup.
+fn is_segment(object: &str) -> bool {
+    object.ends_with(".segment")
 }
 
 /// Checks that the replayed state is that of the backup.

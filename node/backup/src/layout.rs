@@ -1,4 +1,4 @@
-//! Where the backups and the log of a store lie in a bucket.
+//! The paths of the backups and the log of a store in a bucket.
 
 use derive_more::Display;
 use object_store::path::Path;

@@ -21,7 +21,7 @@ impl Pace {
         }
     }
 
-    /// Waits until this many bytes may be transferred.
+    /// Waits until `bytes` may be transferred.
     pub async fn turn(&self, bytes: u64) {
         let Some(bytes_per_second) = self.bytes_per_second_max else {
             return;
@@ -36,7 +36,7 @@ impl Pace {
     }
 }
 
-/// Returns when this many bytes may be transferred, and when the next ones may follow.
+/// Returns when `bytes` may be transferred, and when the next ones may follow.
 fn turn(free_at: Instant, now: Instant, bytes: u64, bytes_per_second: u64) -> (Instant, Instant) {
     let at = free_at.max(now);
     let takes = Duration::from_secs_f64(bytes as f64 / bytes_per_second as f64);

@@ -39,7 +39,7 @@ use storage::version::{bounds, feature_level_known};
 
 const SNAPSHOT: &str = "backup.snapshot";
 
-/// What to restore.
+/// The lineage, the backup and the moment to restore.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Wanted {
     pub lineage: Lineage,

@@ -165,11 +165,11 @@ impl Admin for AdminService {
             if let Some(leader_id) = metrics.current_leader
                 && leader_id != metrics.id
             {
-                let term = metrics.current_term;
-                return Ok(Response::new(v1::TransferLeaderResponse {
+                let answer = v1::TransferLeaderResponse {
                     leader_id,
-                    term,
-                }));
+                    term: metrics.current_term,
+                };
+                return Ok(Response::new(answer));
             }
             let changed = tokio::time::timeout_at(deadline.into(), watch.changed()).await;
             if !matches!(changed, Ok(true)) {

@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::first_words::FirstWords;
 
-/// Bytes that wait at most. Longer writes do not wait at all.
+/// The most bytes that wait to be sent. A longer write is sent at once.
 const GATHERED_BYTES_MAX: usize = 16 << 10;
 
 /// Clones share the stream.

@@ -9,7 +9,7 @@ use super::operations::{self, Content, Operation, Route};
 use super::protocol::{self, Field, Kind, Message};
 use super::{headers, http};
 
-/// Where the document is served.
+/// The path of the document.
 pub const PATH: &str = "/v1/openapi.json";
 
 /// The group of calls that only HTTP has: all of them are about records.
@@ -64,7 +64,7 @@ fn problem() -> Value {
 /// The schemas that several operations share.
 struct Schemas(Map<String, Value>);
 
-/// What a message is part of. A request lacks the fields that its path names.
+/// The side of a call that a message belongs to. A request lacks the fields that its path names.
 #[derive(Clone, Copy)]
 enum Part<'a> {
     Request { named: &'a [&'a str] },

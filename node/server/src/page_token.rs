@@ -1,4 +1,4 @@
-//! Page tokens. They are opaque to callers, and valid only for the list that returned them.
+//! Page tokens are opaque to callers, and valid only for the list that returned them.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

@@ -1,4 +1,4 @@
-//! What all generators ask of the compiled `.proto` files.
+//! Questions about the compiled `.proto` files that all generators share.
 
 use protox::prost_reflect::prost_types::method_options::IdempotencyLevel;
 use protox::prost_reflect::{
@@ -41,13 +41,13 @@ pub fn is_read(method: &MethodDescriptor) -> bool {
     options.is_some_and(|options| options.idempotency_level() == IdempotencyLevel::NoSideEffects)
 }
 
-/// Whether JSON holds the number of a field as text.
+/// Returns whether JSON holds the number of a field as text.
 pub fn is_token(field: &FieldDescriptor) -> bool {
     let name = field.name();
     field.kind() == Kind::Uint64 && (name.ends_with("token") || name.ends_with("revision"))
 }
 
-/// Whether the field is one of a `oneof`. The compiler makes such a group for each `optional` field, too.
+/// Returns whether the field is one of a `oneof`. The compiler makes such a group for each `optional` field, too.
 pub fn is_of_choice(field: &FieldDescriptor) -> bool {
     field
         .containing_oneof()

@@ -41,7 +41,7 @@ pub async fn tail(archive: &Archive, near: u64, is_given_up: bool) -> Result<Tai
     }
 }
 
-/// Where shipping starts.
+/// The place in the log at which shipping starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Start {
     pub end: End,

@@ -20,7 +20,7 @@ use storage::snapshot::Position;
 use storage::store::position;
 use storage::types::{Entry, wall_time_ms_of};
 
-/// How far to replay.
+/// The entry at which a replay stops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Upto {
     /// Up to the end of the log in the bucket.
@@ -121,10 +121,10 @@ async fn replay_by(
 /// Bounds how many segments are known by name at a time.
 #[derive(Debug, Clone, Copy)]
 struct Window {
-    /// The listing begins this many entries before the next one. No segment that contains the next entry begins
+    /// Entries between the start of a listing and the next entry. No segment that contains the next entry begins
     /// earlier.
     behind: u64,
-    /// Segments in one listing. It must exceed `behind`, or the next segment may not be among them.
+    /// Segments in one listing. Their number must exceed `behind`, or the next segment may not be among them.
     segments: usize,
 }
 
@@ -282,11 +282,8 @@ impl<'a> Walk<'a> {
         if segment.head.after != before.last {
             return Ok(false);
         }
-        let Some(previous) = segment
-            .head
-            .previous
-            .filter(|hash| before.hash != Some(*hash))
-        else {
+        let previous = segment.head.previous;
+        let Some(previous) = previous.filter(|_| previous != before.hash) else {
             return Ok(true);
         };
         for first_index in self.unvisited() {

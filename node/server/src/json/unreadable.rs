@@ -1,4 +1,4 @@
-//! What can be wrong with a body that is no JSON: what is mended, and what an error says about the rest.
+//! Mends halves of surrogate pairs in a body, and words the error for a body that is no JSON.
 
 use crate::error::Problem;
 

@@ -14,14 +14,14 @@ const TEXT_MAX = 50_000;
 
 const STATES = ["PENDING", "SCHEDULED", "AVAILABLE", "RUNNING", "RETRYABLE", "COMPLETED", "DISCARDED", "CANCELLED"];
 
-// What people can do to a task, the verb in its address, and the states in which it changes something.
+// Each action on a task: its label, the verb in its address, and the states in which it changes something.
 const ACTIONS = [
   ["Run again", "run", ["DISCARDED", "CANCELLED"]],
   ["Run now", "run", ["PENDING", "SCHEDULED", "RETRYABLE"]],
   ["Cancel", "cancel", ["PENDING", "SCHEDULED", "AVAILABLE", "RUNNING", "RETRYABLE"]],
 ];
 
-// Why an available task is not claimed.
+// The reasons for which an available task is not claimed.
 const HINDRANCES = {
   PAUSE: "the queue is paused",
   QUEUE_LIMIT: "the queue runs as many tasks as its rules allow",
@@ -45,10 +45,10 @@ function make(tag, attributes = {}, ...children) {
 
 const path = (...parts) => parts.map(encodeURIComponent).join("/");
 
-// Where the token is kept until the tab is closed.
+// The key under which the token is kept until the tab is closed.
 const TOKEN = "taskstore-token";
 
-// Asks for a token, which a store with rules needs. It never travels where others could read it.
+// Asks for a token, which a store with rules needs. The token never travels where others could read it.
 function askForToken() {
   at("token").hidden = !isSecureContext;
   return isSecureContext ? "" : " Open this page over HTTPS to give one.";
@@ -366,7 +366,7 @@ let taskShown = {};
 
 // Fields of a new task for which the page has words of its own.
 const WORDED = ["id", "kind", "payload", "content_type", "priority", "not_before_ms", "lease_ms", "attempts_max", "group", "parent"];
-// What the protocol says about the fields of a new task.
+// The schemas of the fields of a new task, from the OpenAPI document.
 let described;
 
 // Returns the other fields that a task has from its create, as far as they are set, with names and values for people.
@@ -518,7 +518,7 @@ function pretty(text) {
   return out;
 }
 
-// ---- What is shown ----
+// ---- Addresses and events ----
 
 // The names in the address: #/queues/NAMESPACE/QUEUE/STATE or #/tasks/NAMESPACE/ID.
 const names = () => location.hash.split("/").slice(2).map(decodeURIComponent);

@@ -25,7 +25,7 @@ class AsyncConnection(asyncio.Protocol):
     idle_since = 0.0
     _transport: asyncio.Transport
     _asked: tuple[Reading[Received], asyncio.Future[Received]] | None = None
-    """What reads the next answer, and who waits for it."""
+    """The reader of the next answer, and the future that gets the answer."""
     _heard = 0
     """How many pieces have arrived."""
     _next_look: asyncio.TimerHandle | None = None
@@ -51,11 +51,11 @@ class AsyncConnection(asyncio.Protocol):
             raise TimeoutError(f"{send.member} has accepted no connection in time") from None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Begin."""
+        """Keep the transport."""
         self._transport = cast("asyncio.Transport", transport)
 
     def data_received(self, data: bytes) -> None:
-        """Read a piece of the answer. What comes after it belongs to nobody, so the connection is closed."""
+        """Read a piece of the answer. Bytes after its end belong to nobody, so they close the connection."""
         self._heard += 1
         if self._asked is None or self._asked[1].done():
             self._transport.abort()
@@ -113,11 +113,11 @@ class AsyncConnection(asyncio.Protocol):
             self._next_look = loop.call_later(min(send.timeout, left), self._look, send, now)
 
     def is_open(self) -> bool:
-        """Tell whether the member has not closed it."""
+        """Tell whether the member has not closed the connection."""
         return not self._transport.is_closing()
 
     def close(self) -> None:
-        """Close it. An attempt that goes on gets no answer."""
+        """Close the connection. An attempt that goes on gets no answer."""
         self._transport.abort()
 
 

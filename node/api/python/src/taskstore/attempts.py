@@ -4,7 +4,7 @@ Every request takes effect once: a create by its id, a claim by its claim id, a 
 are in the request before its first attempt, so an attempt whose outcome is unknown may be sent again, to
 another member.
 
-What happens is decided in generators, which yield what is to be sent and get the answer back. `Store` and
+Generators make all decisions: they yield each attempt or pause, and get the answer back. `Store` and
 `AsyncStore` only carry that out, so both behave alike.
 """
 
@@ -87,7 +87,7 @@ class Send(NamedTuple):
 
 
 class Answer(NamedTuple):
-    """What a member answered."""
+    """The answer of a member."""
 
     status: int
     headers: Mapping[str, str]
@@ -95,7 +95,7 @@ class Answer(NamedTuple):
 
 
 class Silence(Enum):
-    """Why there is no answer."""
+    """The reason for a missing answer."""
 
     UNSENT = auto()
     """No connection was opened. Nothing was done."""
@@ -118,7 +118,7 @@ Flow: TypeAlias = Generator[Send | float, Answer | NoAnswer | None, T]
 
 
 class Verdict(Enum):
-    """What comes after a failed attempt."""
+    """The next step after a failed attempt."""
 
     FINAL = auto()
     RETRY = auto()

@@ -1,4 +1,4 @@
-"""Which items go into one request, and which tasks have to wait until all requests are made."""
+"""Splits items into requests, and finds the tasks that have to wait until all requests are made."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def batches(groups: Iterable[Sequence[int]], sizes: Sequence[int]) -> Iterator[l
 
 
 class Creates(NamedTuple):
-    """How many tasks are created."""
+    """The plan by which many tasks are created."""
 
     requests: list[list[int]]
     """The tasks of each request, by their numbers."""

@@ -29,7 +29,7 @@ HOLD_SECONDS = 86_400
 
 
 class TaskCalls(Requests):
-    """What producers and workers ask of a store."""
+    """The calls of producers and workers."""
 
     @Call
     def create(self, queue: str, payload: object = None, **options: Unpack[TaskOptions]) -> Flow[Created]:
@@ -141,7 +141,7 @@ class TaskCalls(Requests):
 
     @Call
     def extend_many(self, tasks: Sequence[Task], lease: Seconds = 0) -> Flow[list[float]]:
-        """Do this for many tasks at once. Raise `BatchError` if some leases are lost."""
+        """Extend the leases of many tasks at once. Raise `BatchError` if some leases are lost."""
         lease_ms = {"lease_ms": milliseconds(lease)}
         extends: list[dict[str, object]] = [
             {"extend": {**task.lease_body, **lease_ms, **_progress(task)}} for task in tasks

@@ -179,7 +179,7 @@ class Engine:
             self._running += 1
             try:
                 self._begin(task, sent)
-            except BaseException as error:  # The worker ends with it.
+            except BaseException as error:  # The worker ends with this error.
                 self._break(error)
 
     def _leave(self) -> None:

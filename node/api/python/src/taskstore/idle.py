@@ -19,10 +19,10 @@ class Closable(Protocol):
     idle_since: float
 
     def is_open(self) -> bool:
-        """Tell whether the member has not closed it."""
+        """Tell whether the member has not closed the connection."""
 
     def close(self) -> None:
-        """Close it."""
+        """Close the connection."""
 
 
 C = TypeVar("C", bound=Closable)

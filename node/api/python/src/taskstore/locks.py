@@ -6,29 +6,28 @@ import asyncio
 import logging
 import threading
 import time
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from .errors import LeaseLostError, StoreError, TaskNotFoundError
 from .records import Lease, RecordCalls
 
 if TYPE_CHECKING:
     from .attempts import Flow
-    from .store import AsyncStore, Store  # noqa: F401  They are the arguments of `_Held`.
+    from .store import AsyncStore, Store
 
-S = TypeVar("S", bound=RecordCalls)
 log = logging.getLogger("taskstore")
 
 REST_SECONDS = 1.0
 """Pause after an extend that failed."""
 
 
-class _Held(Generic[S]):
+class _Held:
     """The state of a lock, and the steps that both clients carry out for it."""
 
     lease: Lease
     """Proves to `put`, `delete` and `write` that the lock is held."""
 
-    def __init__(self, store: S, key: str, length: float, options: dict[str, Any]) -> None:
+    def __init__(self, store: RecordCalls, key: str, length: float, options: dict[str, Any]) -> None:
         self._store = store
         self._key = key
         self._length = length
@@ -68,7 +67,7 @@ class _Held(Generic[S]):
         self._due = min(time.monotonic() + min(REST_SECONDS, self._length / 10), self._limit)
 
     def _release(self, raised: object) -> Flow[None]:
-        """End the lease. Only a block that ended well learns of an error, which would hide its own."""
+        """End the lease. Raise no error that would hide the one with which the block has ended."""
         if self.is_lost:
             if raised is None:
                 raise LeaseLostError("LEASE_LOST", f"the lock {self._key} was lost before its block ended")
@@ -81,8 +80,10 @@ class _Held(Generic[S]):
             log.warning("the lock %s could not be released: %s", self._key, error)
 
 
-class Lock(_Held["Store"]):
+class Lock(_Held):
     """A lock for `with`, made by `Store.lock`."""
+
+    _store: Store
 
     def __enter__(self) -> Lock:
         self._store.run(self._take())
@@ -105,8 +106,10 @@ class Lock(_Held["Store"]):
         self._store.run(self._release(raised))
 
 
-class AsyncLock(_Held["AsyncStore"]):
+class AsyncLock(_Held):
     """A lock for `async with`, made by `AsyncStore.lock`."""
+
+    _store: AsyncStore
 
     async def __aenter__(self) -> AsyncLock:
         await self._store.run(self._take())

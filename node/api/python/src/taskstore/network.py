@@ -62,7 +62,7 @@ class Connection:
         raise failure
 
     def is_open(self) -> bool:
-        """Tell whether the member has not closed it. Nothing else arrives on an unused connection."""
+        """Tell whether the member has not closed the connection. Nothing else arrives on an unused one."""
         return not self._arrived()
 
     def _limit(self, send: Send) -> None:

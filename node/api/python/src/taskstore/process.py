@@ -61,13 +61,13 @@ class Process(asyncio.Protocol):
         self._unsent_turns = b""
         self._marks = itertools.cycle(bytes([number]) for number in range(1, 256))
         self._ahead = 0
-        """How many tasks it may have beside the one that runs."""
+        """How many tasks the process may have beside the one that runs."""
         self._since = 0.0
-        """When the first of the tasks that it has began, or a moment before."""
+        """When the first of the jobs began, or a moment before."""
         self._received = bytearray()
 
     def start(self) -> None:
-        """Start it, and wait until the program is imported."""
+        """Start the process, and wait until the program is imported."""
         with _signals_wait():
             self._process.start()
         threading.Thread(target=self._watch, daemon=True).start()
@@ -79,7 +79,7 @@ class Process(asyncio.Protocol):
             raise RuntimeError("a process for handlers could not import the program; its own error is above")
 
     def _watch(self) -> None:
-        """Wait for its end, and kill what its handlers have started: that holds the socket open, too."""
+        """Wait for the end of the process, and kill those that handlers started: they hold the socket."""
         self._process.join()
         self._kill_group()
         self.exit_code.set_result(self._process.exitcode)
@@ -93,7 +93,7 @@ class Process(asyncio.Protocol):
 
     @property
     def has_room(self) -> bool:
-        """Whether it can take another task."""
+        """Whether the process can take another task."""
         return len(self.jobs) <= self._ahead and not self.is_stopped
 
     def add(self, job: Job) -> None:
@@ -117,7 +117,7 @@ class Process(asyncio.Protocol):
             self._unsent.clear()
 
     def take_back(self) -> list[Job]:
-        """Return the tasks that it will not begin. The next one gets there once the others have ended."""
+        """Return the tasks that the process will not begin. It gets no more until the others have ended."""
         try:
             count = len(self._turns_there.recv(AHEAD_MAX))
         except BlockingIOError:
@@ -149,7 +149,7 @@ class Process(asyncio.Protocol):
             self._heard()
 
     def connection_lost(self, _: Exception | None) -> None:
-        """Note that it has ended, or will soon."""
+        """Note that the process has ended, or will soon."""
         self._lost(self)
         self._close()
 
@@ -158,11 +158,11 @@ class Process(asyncio.Protocol):
             end.close()
 
     def leave(self) -> None:
-        """Hear no more of it."""
+        """Close the connection to the process."""
         self._transport.abort()
 
     def stop(self) -> None:
-        """End it. The handler gets SystemExit, so it can clean up."""
+        """End the process. The handler gets SystemExit, so it can clean up."""
         if self.is_stopped:
             return
         self.is_stopped = True
@@ -170,7 +170,7 @@ class Process(asyncio.Protocol):
             self._end()
 
     def _end(self) -> None:
-        with suppress(OSError):  # It has ended already.
+        with suppress(OSError):  # The process has ended already.
             self._turns.shutdown(socket.SHUT_WR)
         self._process.terminate()
         kill = threading.Timer(CLEANUP_SECONDS, self._kill)

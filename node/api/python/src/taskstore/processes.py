@@ -94,7 +94,7 @@ class Processes:
         try:
             await self.start()
         except Exception as error:
-            if self._waiting:  # The worker ends with it.
+            if self._waiting:  # The worker ends with this error.
                 self._waiting.popleft().ended.set_exception(error)
 
     def _do(self, step: Coroutine[None, None, None]) -> None:

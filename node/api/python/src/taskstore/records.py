@@ -161,7 +161,7 @@ def _effect(effect: Effect) -> dict[str, object]:
 
 
 class RecordCalls(Requests):
-    """What is asked of a store about records."""
+    """The calls about records."""
 
     @Call
     def record(self, key: str) -> Flow[Record | None]:

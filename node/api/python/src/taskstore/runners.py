@@ -120,7 +120,7 @@ class Threads:
                 continue
             try:
                 ended.set_result(finish(handler, task))
-            except BaseException as error:  # The worker ends with it.
+            except BaseException as error:  # The worker ends with this error.
                 ended.set_exception(error)
             with self._lock:
                 if ended in self._abandoned:

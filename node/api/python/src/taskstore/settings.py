@@ -83,4 +83,4 @@ class Settings:
 
 
 NAMES = frozenset(field.name for field in fields(Settings))
-"""What Celery and Django may say about a store, too."""
+"""The names of the settings, which Celery and Django take, too."""

@@ -67,7 +67,7 @@ class _Client(TaskCalls, QueueCalls, ScheduleCalls, RecordCalls, Generic[L]):
         holder: str = "",
         drop: bool = True,
     ) -> L:
-        """Hold a lock for a `with` block, or on asyncio `async with`. It is a lease on the record of this key.
+        """Hold a lock for a `with` or `async with` block. The lock is a lease on the record of this key.
 
         Wait up to `wait` for the lock, then raise `ConflictError`. Without `wait`, wait without end.
         The record goes with the lock. With `drop=False` its value stays for the next holder.
