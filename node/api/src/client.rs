@@ -1,4 +1,4 @@
-//! The client of producers and workers. It knows several endpoints, and its retries never change what happens.
+//! The client of producers and workers. A client knows several endpoints, and its retries never change what happens.
 //!
 //! Every call takes effect once: a create by its id, a claim by its claim id, a settle by its lease token, a
 //! write by its request id. The client fills in ids that the caller leaves empty before the first attempt. So
@@ -116,9 +116,7 @@ impl TaskStoreClient {
         &self,
         mut request: v1::ClaimRequest,
     ) -> Result<v1::ClaimResponse, CallError> {
-        if request.claim_id.is_empty() {
-            request.claim_id = uuid::Uuid::now_v7().to_string();
-        }
+        fill_in(&mut request.claim_id);
         self.call(request).await
     }
 
@@ -128,9 +126,7 @@ impl TaskStoreClient {
         &self,
         mut request: v1::WriteRequest,
     ) -> Result<v1::WriteResponse, CallError> {
-        if request.request_id.is_empty() {
-            request.request_id = uuid::Uuid::now_v7().to_string();
-        }
+        fill_in(&mut request.request_id);
         let deadline = self.deadline.min(WRITE_DEADLINE_MAX);
         self.clone().with_deadline(deadline).call(request).await
     }
@@ -257,11 +253,16 @@ impl Members {
     }
 }
 
+/// Makes a new id if the caller has left it empty.
+pub(crate) fn fill_in(id: &mut String) {
+    if id.is_empty() {
+        *id = uuid::Uuid::now_v7().to_string();
+    }
+}
+
 /// Fills in what a new task should have and the caller has left empty.
 fn prepare(task: &mut v1::NewTask) {
-    if task.id.is_empty() {
-        task.id = uuid::Uuid::now_v7().to_string();
-    }
+    fill_in(&mut task.id);
     #[cfg(feature = "opentelemetry")]
     crate::trace::carry(task);
 }

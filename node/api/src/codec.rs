@@ -21,14 +21,8 @@ const YIELD_BYTES: usize = 32 << 10;
 pub(crate) const FIELDS_MAX: usize = 1 << 17;
 
 /// The codec that the generated code uses.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Bounded<T, U>(PhantomData<(T, U)>);
-
-impl<T, U> Default for Bounded<T, U> {
-    fn default() -> Self {
-        Self(PhantomData)
-    }
-}
 
 impl<T, U> Codec for Bounded<T, U>
 where

@@ -1,20 +1,22 @@
 //! A connection to the member that leads, beside those to the addresses of the store. The other members would pass each
 //! call on to the leader.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use crate::incarnation::Latest;
 use crate::line::{KEEP_ALIVE_EVERY, KEEP_ALIVE_TIMEOUT, Line};
+use crate::locked;
 
 /// Time between two tries to reach the same leader. The names of members lead nowhere outside their Kubernetes.
 const SAME_AGAIN_AFTER: Duration = Duration::from_secs(60);
 /// Time between two tries to reach different leaders, and before the first. During an election members can name one after
 /// the other. A program that only makes a few calls does not even look up the name.
 const OTHER_AFTER: Duration = Duration::from_millis(500);
-/// Longest pause before a connection, in milliseconds. It differs by client, so that not all come to a new leader at once.
+/// Longest pause before a connection, in milliseconds. The pause is random, so that not all clients come to a new
+/// leader at once.
 const PAUSE_MS_MAX: u64 = 500;
 
 /// Where a stream leads.
@@ -57,12 +59,12 @@ impl Tried {
 impl Direct {
     /// Returns the connection to the leader, if it is open.
     pub fn line(&self) -> Option<Arc<Line>> {
-        self.tried().as_ref()?.open().cloned()
+        locked(&self.0).as_ref()?.open().cloned()
     }
 
     /// Sends further calls to the addresses of the store, because the leader has refused one or was lost.
     pub fn leave(&self, left: &Arc<Line>) {
-        if let Some(tried) = &mut *self.tried() {
+        if let Some(tried) = &mut *locked(&self.0) {
             tried.line = tried.line.take().filter(|line| !Arc::ptr_eq(line, left));
         }
     }
@@ -70,7 +72,7 @@ impl Direct {
     /// Begins to connect to the leader. Until that has worked, calls go to the addresses of the store. `beside` is the
     /// line to one of them.
     pub fn turn_to(&self, leader: String, beside: &Line, latest: &Latest) {
-        let mut tried = self.tried();
+        let mut tried = locked(&self.0);
         let before = tried.get_or_insert_with(|| Tried {
             leader: String::new(),
             at: Instant::now(),
@@ -92,9 +94,5 @@ impl Direct {
             at: Instant::now(),
             line: Some(line),
         };
-    }
-
-    fn tried(&self) -> MutexGuard<'_, Option<Tried>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,6 +1,5 @@
 //! Where the store is, and which certificates its clients trust and show.
 
-use std::borrow::Cow;
 use std::path::PathBuf;
 
 use rustls::ClientConfig;
@@ -55,16 +54,11 @@ impl std::fmt::Debug for Pem {
 }
 
 impl Pem {
-    fn read(&self) -> Result<Cow<'_, str>, ConnectError> {
+    fn read(&self) -> Result<String, ConnectError> {
         match self {
-            Self::Text(text) => Ok(text.into()),
-            Self::File(path) => match std::fs::read_to_string(path) {
-                Ok(text) => Ok(text.into()),
-                Err(error) => {
-                    let words = format!("{}: {error}", path.display());
-                    Err(ConnectError::Settings(words))
-                }
-            },
+            Self::Text(text) => Ok(text.clone()),
+            Self::File(path) => std::fs::read_to_string(path)
+                .map_err(|error| ConnectError::Settings(format!("{}: {error}", path.display()))),
         }
     }
 }

@@ -55,7 +55,7 @@ impl CallError {
         }
     }
 
-    /// Makes the error of a try that got no answer in time. It repeats what the client `heard` on an earlier
+    /// Makes the error of a try that got no answer in time. The error repeats what the client `heard` on an earlier
     /// try, because that is usually the cause.
     pub(crate) fn silence(heard: Option<&str>) -> CallError {
         let heard = heard.map(|words| format!("; before that: {words}"));

@@ -102,14 +102,13 @@ impl Frames {
 
     /// Returns the next complete message, still encoded.
     pub fn next_bytes(&mut self) -> Result<Option<Bytes>, Malformed> {
-        if self.begun.is_empty() {
-            let Some(length) = self.length(&self.piece)? else {
-                return Ok(self.keep(HEAD_BYTES));
-            };
-            let whole = HEAD_BYTES + length;
-            if self.piece.len() < whole {
-                return Ok(self.keep(whole));
-            }
+        if self.is_empty() {
+            return Ok(None);
+        }
+        if self.begun.is_empty()
+            && let Some(whole) = self.whole_bytes(&self.piece)?
+            && whole <= self.piece.len()
+        {
             let mut message = self.piece.split_to(whole);
             message.advance(HEAD_BYTES);
             // The rest of the piece belongs to other messages. A caller that keeps a part of this one must not keep
@@ -119,13 +118,12 @@ impl Frames {
                 false => Bytes::copy_from_slice(&message),
             }));
         }
-        if self.length(&self.begun)?.is_none() {
+        if self.begun.len() < HEAD_BYTES {
             self.go_on(HEAD_BYTES);
         }
-        let Some(length) = self.length(&self.begun)? else {
+        let Some(whole) = self.whole_bytes(&self.begun)? else {
             return Ok(None);
         };
-        let whole = HEAD_BYTES + length;
         self.go_on(whole);
         if self.begun.len() < whole {
             return Ok(None);
@@ -133,14 +131,6 @@ impl Frames {
         let mut message = std::mem::take(&mut self.begun).freeze();
         message.advance(HEAD_BYTES);
         Ok(Some(message))
-    }
-
-    /// Keeps the rest of the piece as the beginning of a message of `whole` bytes.
-    fn keep(&mut self, whole: usize) -> Option<Bytes> {
-        if !self.piece.is_empty() {
-            self.go_on(whole);
-        }
-        None
     }
 
     /// Moves bytes from the piece to the message that has begun, until that has `whole` bytes.
@@ -151,8 +141,8 @@ impl Frames {
         self.begun.put_slice(&more);
     }
 
-    /// Returns the length of a message without its head, as soon as the head is complete.
-    fn length(&self, message: &[u8]) -> Result<Option<usize>, Malformed> {
+    /// Returns the length of a message with its head, as soon as the head is complete.
+    fn whole_bytes(&self, message: &[u8]) -> Result<Option<usize>, Malformed> {
         let Some([compressed, length @ ..]) = message.first_chunk::<HEAD_BYTES>() else {
             return Ok(None);
         };
@@ -165,7 +155,7 @@ impl Frames {
                 bytes,
                 bytes_max: self.bytes_max,
             }),
-            false => Ok(Some(bytes)),
+            false => Ok(Some(HEAD_BYTES + bytes)),
         }
     }
 }

@@ -1,11 +1,11 @@
 //! The facts that members have told a client about their store: the latest incarnation, and who leads.
 
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use http::{HeaderMap, HeaderValue};
 
-use crate::{INCARNATION_HEADER, STORE_HEADER};
+use crate::{INCARNATION_HEADER, STORE_HEADER, locked};
 
 /// The latest facts about a store. Clones share them.
 #[derive(Debug, Clone, Default)]
@@ -31,23 +31,23 @@ impl Latest {
 
     /// Notes the name of the member that leads.
     pub fn hear_leader(&self, name: String) {
-        *lock(&self.0.leader) = Some(name);
+        *locked(&self.0.leader) = Some(name);
     }
 
     /// Returns the leader's name, if one was heard since the last call.
     pub fn take_leader(&self) -> Option<String> {
-        lock(&self.0.leader).take()
+        locked(&self.0.leader).take()
     }
 
     /// Notes which store answers at the address.
     pub fn hear_store(&self, headers: &HeaderMap) {
-        *lock(&self.0.store) = store_in(headers);
+        *locked(&self.0.store) = store_in(headers);
     }
 
     /// Whether these headers come from the store that answers at the client's address.
     pub fn is_same_store(&self, headers: &HeaderMap) -> bool {
         let here = store_in(headers);
-        here.is_some() && here == *lock(&self.0.store)
+        here.is_some() && here == *locked(&self.0.store)
     }
 
     /// Adds the latest incarnation to a request. A member of an earlier incarnation, which may not know that it was
@@ -61,15 +61,9 @@ impl Latest {
 
     pub fn hear_headers(&self, headers: &HeaderMap) {
         let said = headers.get(INCARNATION_HEADER);
-        self.hear(
-            said.and_then(|said| said.to_str().ok()?.parse().ok())
-                .unwrap_or(0),
-        );
+        let said = said.and_then(|said| said.to_str().ok()?.parse().ok());
+        self.hear(said.unwrap_or(0));
     }
-}
-
-fn lock<T>(heard: &Mutex<T>) -> MutexGuard<'_, T> {
-    heard.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn store_in(headers: &HeaderMap) -> Option<HeaderValue> {

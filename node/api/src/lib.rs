@@ -37,6 +37,8 @@ mod watch;
 mod worker;
 mod write;
 
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
 pub use client::{CALL_DEADLINE, TaskStoreClient};
 pub use endpoints::{Endpoints, Identity, Pem, Trust};
 pub use error::CallError;
@@ -61,6 +63,11 @@ pub const DESCRIPTORS: &[u8] = include_bytes!("v1.descriptors");
 #[allow(missing_docs, clippy::all)]
 #[rustfmt::skip]
 pub mod v1;
+
+/// Locks a mutex, also after a panic of its last holder. Each holder in this crate leaves a valid value at every step.
+fn locked<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
+    value.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 /// Compiles the programs on the pages about tasks and records as doctests.
 #[cfg(doctest)]

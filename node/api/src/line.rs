@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use http::header::AUTHORIZATION;
@@ -22,6 +22,7 @@ use crate::endpoints::{Endpoints, Trust, host_and_port};
 use crate::error::CallError;
 use crate::frames::{REQUEST_BYTES_MAX, decode};
 use crate::incarnation::Latest;
+use crate::locked;
 use crate::method::Method;
 use crate::stream::{Failed, Stream};
 use crate::tls::{ConnectError, Dialler, in_time, tcp};
@@ -119,15 +120,13 @@ impl Line {
             way.dial().await
         };
         let stream = Stream::open(dial, self.way.origin(), self.toward, latest.clone());
-        self.open().stream = Some(Arc::new(stream));
+        locked(&self.open).stream = Some(Arc::new(stream));
     }
 
     /// Whether the stream is open, so that a call need not wait for it.
     pub fn is_open(&self) -> bool {
-        let open = self.open();
-        open.stream
-            .as_ref()
-            .is_some_and(|stream| stream.is_agreed())
+        let stream = &locked(&self.open).stream;
+        stream.as_deref().is_some_and(Stream::is_agreed)
     }
 
     /// Sends a request, and returns its answer. The caller gives up after `patience`. The token is not sent if others
@@ -146,39 +145,27 @@ impl Line {
             && let Some(stream) = self.stream(latest)
         {
             let request = request.encode_to_vec().into();
-            let answer = match stream
-                .call(Q::PATH, request, until, latest.get(), token.clone())
-                .await
-            {
-                Ok(answer) => decode::<Q::Answer>(answer),
-                Err(Failed::Over) => {
-                    // Each new stream ends at once in a runtime that shuts down, which then waits for this task.
-                    yield_now().await;
-                    continue;
+            let answer = stream.call(Q::PATH, request, until, latest.get(), token.clone());
+            match answer.await {
+                Ok(answer) => {
+                    let words = |error| format!("the answer cannot be decoded: {error}");
+                    return decode(answer).map_err(|error| Status::internal(words(error)).into());
                 }
+                // Each new stream ends at once in a runtime that shuts down, which then waits for this task.
+                Err(Failed::Over) => yield_now().await,
                 Err(Failed::NoStreams { may_be_done }) => {
-                    self.open().singly_until = Some(Instant::now() + SINGLY_FOR);
-                    match may_be_done {
-                        true => {
-                            return Err(CallError::lost(
-                                "the member has not answered the stream".to_owned(),
-                            ));
-                        }
-                        false => break,
+                    locked(&self.open).singly_until = Some(Instant::now() + SINGLY_FOR);
+                    if !may_be_done {
+                        break;
                     }
+                    let words = "the member has not answered the stream";
+                    return Err(CallError::lost(words.to_owned()));
                 }
                 Err(Failed::Call(error)) => return Err(error),
-            };
-            return answer.map_err(|error| {
-                CallError::from(Status::internal(format!(
-                    "the answer cannot be decoded: {error}"
-                )))
-            });
+            }
         }
-        let answered = self
-            .ask_singly(request.clone(), patience, token, latest)
-            .await;
-        answered.map_err(CallError::from)
+        let answer = self.ask_singly(request.clone(), patience, token, latest);
+        Ok(answer.await?)
     }
 
     async fn ask_singly<Q: Method>(
@@ -213,44 +200,30 @@ impl Line {
 
     /// Returns the stream to the member, unless the member is known to serve no streams.
     fn stream(&self, latest: &Latest) -> Option<Arc<Stream>> {
-        let mut open = self.open();
-        if open
-            .singly_until
-            .is_some_and(|until| Instant::now() < until)
-        {
+        let mut open = locked(&self.open);
+        if open.singly_until.is_some_and(|end| Instant::now() < end) {
             return None;
         }
-        if let Some(stream) = open.stream.as_ref().filter(|stream| !stream.is_over()) {
-            return Some(stream.clone());
+        if open.stream.as_deref().is_none_or(Stream::is_over) {
+            let (dial, origin) = (self.way.clone().dial(), self.way.origin());
+            let stream = Stream::open(dial, origin, self.toward, latest.clone());
+            open.stream = Some(Arc::new(stream));
         }
-        let stream = Arc::new(Stream::open(
-            self.way.clone().dial(),
-            self.way.origin(),
-            self.toward,
-            latest.clone(),
-        ));
-        open.stream = Some(stream.clone());
-        Some(stream)
+        open.stream.clone()
     }
 
     fn channel(&self) -> Channel {
-        let mut open = self.open();
-        open.channel
-            .get_or_insert_with(|| self.way.channel())
-            .clone()
+        let channel = &mut locked(&self.open).channel;
+        channel.get_or_insert_with(|| self.way.channel()).clone()
     }
 
     /// Opens a new connection, because the member behind the current one refuses all calls, perhaps for long.
     /// The next call may then reach another member. Calls that are under way continue on the old connection.
     pub fn renew(&self) {
-        let mut open = self.open();
+        let mut open = locked(&self.open);
         if self.is_of_service && open.since.elapsed() >= RENEWED_EVERY {
             *open = Open::new();
         }
-    }
-
-    fn open(&self) -> MutexGuard<'_, Open> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

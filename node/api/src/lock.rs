@@ -17,10 +17,9 @@ use crate::error::CallError;
 use crate::lease::Given;
 use crate::records::Records;
 use crate::v1;
-use crate::write::ms;
 
 /// The longest wait of one request.
-const WAIT_MAX: Duration = Duration::from_secs(60);
+const WAIT_MAX: Duration = Duration::from_millis(v1::bounds::WRITE_WAIT_MS_MAX);
 
 /// Holds the lease on a record until it is released or dropped.
 #[derive(Debug)]
@@ -60,14 +59,19 @@ impl Lock {
             if since.elapsed() > length / 3 {
                 // The lease began at an unknown moment of the wait.
                 since = Instant::now();
-                match extend(&records.client, &lease, length).await {
+                let request = v1::ExtendRequest {
+                    lease: Some(lease.clone()),
+                    lease_ms: acquire.lease_ms,
+                    ..Default::default()
+                };
+                match records.client.extend(request).await {
                     Err(error) if error.is_lease_lost() => continue,
                     extended => extended?,
-                }
+                };
             }
             let given = Given {
                 lease: lease.clone(),
-                lease_ms: ms(length),
+                lease_ms: acquire.lease_ms,
                 length,
                 since,
                 limit: since + length * 2 / 3,
@@ -96,7 +100,7 @@ impl Lock {
         &self.lease
     }
 
-    /// Returns the fencing token. It is greater than that of every earlier holder, so another system can
+    /// Returns the fencing token. Each holder has a greater one than all before it, so another system can
     /// refuse what an earlier holder still sends.
     pub fn token(&self) -> u64 {
         self.lease.lease_token
@@ -119,15 +123,16 @@ impl Lock {
     pub async fn release(mut self) -> Result<(), CallError> {
         self.is_released = true;
         self.keeper.abort();
-        let lease = Some(self.lease.clone());
-        let released = self
-            .client
-            .release(v1::ReleaseRequest { lease, delay_ms: 0 })
-            .await;
-        match released {
+        match self.send_release().await {
             Err(error) if error.is_lease_lost() => Ok(()),
-            released => released.map(drop),
+            released => released,
         }
+    }
+
+    fn send_release(&self) -> impl Future<Output = Result<(), CallError>> + use<> {
+        let (client, lease) = (self.client.clone(), Some(self.lease.clone()));
+        let request = v1::ReleaseRequest { lease, delay_ms: 0 };
+        async move { client.release(request).await.map(drop) }
     }
 }
 
@@ -136,26 +141,8 @@ impl Drop for Lock {
         self.keeper.abort();
         let runtime = tokio::runtime::Handle::try_current();
         if let (false, Ok(runtime)) = (self.is_released, runtime) {
-            let (client, lease) = (self.client.clone(), Some(self.lease.clone()));
             // If this call gets lost, the lease ends by itself.
-            runtime.spawn(async move {
-                client
-                    .release(v1::ReleaseRequest { lease, delay_ms: 0 })
-                    .await
-            });
+            runtime.spawn(self.send_release());
         }
     }
-}
-
-async fn extend(
-    client: &TaskStoreClient,
-    lease: &v1::Lease,
-    length: Duration,
-) -> Result<(), CallError> {
-    let request = v1::ExtendRequest {
-        lease: Some(lease.clone()),
-        lease_ms: ms(length),
-        ..Default::default()
-    };
-    client.extend(request).await.map(drop)
 }

@@ -20,6 +20,6 @@ pub trait Method: Message + Clone + Default + 'static {
 pub trait Paged: Method {
     fn page_token(&mut self) -> &mut String;
 
-    /// Returns the token of the page after this one. It is empty after the last page.
+    /// Returns the token of the page after this one. The token is empty after the last page.
     fn next(page: &Self::Answer) -> &str;
 }

@@ -4,26 +4,18 @@
 use std::future::{Future, poll_fn};
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
+
+use crate::locked;
 
 /// Rounds after which other tasks get their turn.
 const ROUNDS_MAX: usize = 8;
 
-#[derive(Default)]
 struct Signal {
     is_running: AtomicBool,
     is_woken: AtomicBool,
-    task: Mutex<Option<Waker>>,
-}
-
-impl Signal {
-    fn set_task(&self, task: &Waker) {
-        let mut known = self.task.lock().unwrap_or_else(PoisonError::into_inner);
-        if !known.as_ref().is_some_and(|known| known.will_wake(task)) {
-            *known = Some(task.clone());
-        }
-    }
+    task: Mutex<Waker>,
 }
 
 impl Wake for Signal {
@@ -34,8 +26,7 @@ impl Wake for Signal {
     fn wake_by_ref(self: &Arc<Self>) {
         self.is_woken.store(true, Ordering::SeqCst);
         if !self.is_running.load(Ordering::SeqCst) {
-            let task = self.task.lock().unwrap_or_else(PoisonError::into_inner);
-            task.iter().for_each(Waker::wake_by_ref);
+            locked(&self.task).wake_by_ref();
         }
     }
 }
@@ -43,10 +34,14 @@ impl Wake for Signal {
 /// Runs a future whose parts wake each other.
 pub async fn until_quiet<F: Future>(future: F) -> F::Output {
     let mut future = pin!(future);
-    let signal = Arc::new(Signal::default());
+    let signal = Arc::new(Signal {
+        is_running: AtomicBool::new(false),
+        is_woken: AtomicBool::new(false),
+        task: Mutex::new(Waker::noop().clone()),
+    });
     let waker = Waker::from(signal.clone());
     poll_fn(|of_task| {
-        signal.set_task(of_task.waker());
+        locked(&signal.task).clone_from(of_task.waker());
         signal.is_running.store(true, Ordering::SeqCst);
         for _ in 0..ROUNDS_MAX {
             signal.is_woken.store(false, Ordering::SeqCst);

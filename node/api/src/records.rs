@@ -31,7 +31,7 @@ use crate::watch::Watch;
 use crate::write::{Write, ms};
 
 /// Records in one page of a list.
-const PAGE_SIZE: u32 = 1_000;
+const PAGE_SIZE: u32 = v1::bounds::LIST_RECORDS_PAGE_SIZE_MAX as u32;
 
 /// The records of one namespace.
 #[derive(Debug, Clone)]
@@ -279,15 +279,14 @@ impl<T: DeserializeOwned> Record<T> {
 
 /// Returns the answer to a write without conditions. Only a lease can stand in its way.
 fn done(key: &str, written: v1::WriteResponse) -> Result<v1::WriteResponse, CallError> {
-    if written.done {
-        return Ok(written);
-    }
-    Err(is_held(&written.found.into_iter().next().unwrap_or(
-        v1::Record {
+    match written.found.first() {
+        _ if written.done => Ok(written),
+        Some(held) => Err(is_held(held)),
+        None => Err(is_held(&v1::Record {
             key: key.to_owned(),
             ..Default::default()
-        },
-    )))
+        })),
+    }
 }
 
 fn is_held(record: &v1::Record) -> CallError {

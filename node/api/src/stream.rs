@@ -5,7 +5,7 @@
 //!         ◀─ answers ─┘
 //! ```
 //!
-//! One task owns the connection, from its opening to its end. What callers send at the same time leaves in one write.
+//! One task owns the connection, from its opening to its end. Calls that are made at the same time leave in one write.
 //! When the connection ends, each caller learns whether its call may have been done.
 
 use std::collections::{HashMap, VecDeque};
@@ -60,6 +60,7 @@ pub(crate) enum Failed {
 }
 
 type Answer = Result<Bytes, Failed>;
+type Dialled = Result<Box<dyn Duplex>, ConnectError>;
 type Connection = client::Connection<Box<dyn Duplex>>;
 
 pub(crate) struct Stream {
@@ -84,35 +85,31 @@ struct Call {
 }
 
 /// Tells the member that nobody waits for the answer any more.
-struct GiveUpOnDrop<'a> {
-    orders: &'a mpsc::UnboundedSender<Order>,
-    number: Option<u64>,
-}
+struct GiveUpOnDrop<'a>(&'a Stream, u64);
 
 impl Drop for GiveUpOnDrop<'_> {
     fn drop(&mut self) {
-        if let Some(number) = self.number {
-            let _ = self.orders.send(Order::GiveUp(number));
-        }
+        let GiveUpOnDrop(stream, number) = *self;
+        let _ = stream.orders.send(Order::GiveUp(number));
     }
 }
 
 impl Stream {
-    /// Starts the task that dials, and then carries the calls. It ends with the connection, or with the last caller.
+    /// Starts the task that dials, carries the calls, and ends with the connection or with the last caller.
     pub fn open<D>(dial: D, origin: Uri, toward: Toward, latest: Latest) -> Stream
     where
-        D: Future<Output = Result<Box<dyn Duplex>, ConnectError>> + Send + 'static,
+        D: Future<Output = Dialled> + Send + 'static,
     {
         let (orders, coming) = mpsc::unbounded_channel();
         let is_agreed = Arc::new(AtomicBool::new(false));
-        tokio::spawn(until_quiet(run(
-            dial,
-            opening(origin),
+        let carrier = Carrier {
             toward,
-            coming,
+            orders: coming,
+            calls: Calls::default(),
             latest,
-            is_agreed.clone(),
-        )));
+            is_agreed: is_agreed.clone(),
+        };
+        tokio::spawn(until_quiet(carrier.run(dial, origin)));
         Stream {
             orders,
             next_number: AtomicU64::new(1),
@@ -152,24 +149,12 @@ impl Stream {
         if self.orders.send(Order::Call(call)).is_err() {
             return Err(Failed::Over);
         }
-        let mut guard = GiveUpOnDrop {
-            orders: &self.orders,
-            number: Some(number),
-        };
+        let guard = GiveUpOnDrop(self, number);
         let answered = answered.await;
-        guard.number = None;
-        answered.unwrap_or_else(|_| Err(lost("the client is stopping")))
+        // An answered call need not be given up.
+        std::mem::forget(guard);
+        answered.unwrap_or_else(|_| End::Lost("the client is stopping".to_owned()).answer())
     }
-}
-
-fn lost(reason: impl std::fmt::Display) -> Failed {
-    Failed::Call(CallError::lost(format!(
-        "the connection was lost: {reason}"
-    )))
-}
-
-fn unsent(reason: &str) -> Failed {
-    Failed::Call(CallError::unsent(reason.to_owned()))
 }
 
 /// How a stream has ended, for the calls that are without an answer.
@@ -190,8 +175,11 @@ enum End {
 impl End {
     fn answer(&self) -> Answer {
         Err(match self {
-            End::Lost(reason) => lost(reason),
-            End::NotBegun(reason) => unsent(reason),
+            End::Lost(reason) => {
+                let words = format!("the connection was lost: {reason}");
+                Failed::Call(CallError::lost(words))
+            }
+            End::NotBegun(reason) => Failed::Call(CallError::unsent(reason.clone())),
             End::NoStreams => Failed::NoStreams { may_be_done: false },
             End::NotAgreed => Failed::NoStreams { may_be_done: true },
             End::Refused(status) => Failed::Call(status.clone().into()),
@@ -206,50 +194,143 @@ impl From<h2::Error> for End {
     }
 }
 
-async fn run<D>(
-    dial: D,
-    opening: Request<()>,
+/// The task that owns the connection.
+struct Carrier {
     toward: Toward,
-    mut orders: mpsc::UnboundedReceiver<Order>,
+    orders: mpsc::UnboundedReceiver<Order>,
+    calls: Calls,
     latest: Latest,
     is_agreed: Arc<AtomicBool>,
-) where
-    D: Future<Output = Result<Box<dyn Duplex>, ConnectError>>,
-{
-    let mut calls = Calls::default();
-    let end = match dial.await {
-        Ok(socket) => {
-            let talk = talk(
-                socket,
-                opening,
-                toward,
-                &mut orders,
-                &mut calls,
-                &latest,
-                &is_agreed,
-            );
-            match talk.await {
-                Ok(end) | Err(end) => end,
+}
+
+impl Carrier {
+    async fn run(mut self, dial: impl Future<Output = Dialled>, origin: Uri) {
+        let (Ok(end) | Err(end)) = self.talk(dial.await, origin).await;
+        self.orders.close();
+        for (_, answer) in self.calls.sent.drain() {
+            let _ = answer.send(end.answer());
+        }
+        // The remaining calls have not left the client.
+        let end = match end {
+            End::Lost(reason) => End::NotBegun(reason),
+            End::NotAgreed => End::NoStreams,
+            end => end,
+        };
+        // An order that is being sent at this moment would escape `try_recv`, and its caller would wait in vain.
+        while let Some(order) = self.orders.recv().await {
+            self.calls.take(order);
+        }
+        for call in self.calls.waiting {
+            let _ = call.answer.send(end.answer());
+        }
+    }
+
+    /// Carries calls until the connection ends or nobody needs it. Both `Ok` and `Err` say how the stream ended.
+    async fn talk(&mut self, socket: Dialled, origin: Uri) -> Result<End, End> {
+        let socket = socket.map_err(|error| End::NotBegun(error.to_string()))?;
+        let (orders, calls, latest) = (&mut self.orders, &mut self.calls, &self.latest);
+        let mut builder = client::Builder::new();
+        builder
+            .initial_window_size(WINDOW_BYTES)
+            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+            .max_frame_size(FRAME_BYTES_MAX)
+            .enable_push(false);
+        let (mut to, mut connection) = builder.handshake::<_, Bytes>(socket).await?;
+        let mut pings = connection.ping_pong().expect("this is its only use");
+        let mut connection = Some(connection);
+        let mut opening = opening(origin);
+        latest.tell(opening.headers_mut());
+        let (mut response, mut send) = to.send_request(opening, false)?;
+        // The connection closes once the stream is dropped, too.
+        drop(to);
+        let mut receive: Option<RecvStream> = None;
+        let mut frames = Frames::new(MESSAGE_BYTES_MAX);
+        let (mut out, mut is_wanted) = (BytesMut::new(), true);
+        let opened = Instant::now();
+        // When the member was last heard, and whether it owes an answer to a ping.
+        let (mut heard, mut is_pinged) = (opened, false);
+        let (ping_after, pong_within) = self.toward.keep_alive();
+        let mut silence = pin!(sleep(ping_after));
+        // The number of calls that were under way together when the last answer came.
+        let mut together = 0;
+        // Why the connection has ended. Answers that came before are still to be read.
+        let mut lost: Option<End> = None;
+        loop {
+            tokio::select! {
+                biased;
+                order = orders.recv(), if is_wanted && lost.is_none() => {
+                    if together.max(calls.sent.len()) > 1 {
+                        // Callers that were answered at the same moment are about to make their next call.
+                        yield_now().await;
+                    }
+                    match order {
+                        Some(order) => calls.take(order),
+                        None => is_wanted = false,
+                    }
+                    while let Ok(order) = orders.try_recv() {
+                        calls.take(order);
+                    }
+                }
+                end = ended(&mut connection), if connection.is_some() => lost = Some(end),
+                room = poll_fn(|cx| send.poll_capacity(cx)), if !out.is_empty() => {
+                    if !matches!(room, Some(Ok(_))) {
+                        out.clear();
+                    }
+                }
+                answered = &mut response, if receive.is_none() => {
+                    let answered = answered.map_err(|error| lost.take().unwrap_or(error.into()))?;
+                    receive = Some(agreed(answered, self.toward, latest)?);
+                    self.is_agreed.store(true, Ordering::Relaxed);
+                    heard = Instant::now();
+                }
+                piece = data(&mut receive), if receive.is_some() => {
+                    let Some(piece) = piece else {
+                        let trailers = receive.take().expect("it has just ended").trailers().await?;
+                        return Ok(over(trailers));
+                    };
+                    heard = Instant::now();
+                    together = calls.sent.len();
+                    frames.push(piece.map_err(|error| lost.take().unwrap_or(error.into()))?);
+                    while let Some(mut answer) =
+                        frames.message::<CallAnswer>().map_err(|error| End::Lost(error.to_string()))?
+                    {
+                        if !answer.leader.is_empty() {
+                            latest.hear_leader(std::mem::take(&mut answer.leader));
+                        }
+                        calls.answer(answer);
+                    }
+                }
+                ponged = poll_fn(|cx| pings.poll_pong(cx)), if is_pinged => {
+                    ponged?;
+                    (is_pinged, heard) = (false, Instant::now());
+                }
+                () = &mut silence, if !calls.sent.is_empty() => {
+                    let now = Instant::now();
+                    if receive.is_none() && now - opened >= AGREED_WITHIN {
+                        return Err(End::NotAgreed);
+                    }
+                    let next = match (heard + ping_after > now, is_pinged) {
+                        (true, _) => heard + ping_after,
+                        (false, true) => return Err(End::Lost("the member is silent".to_owned())),
+                        (false, false) => {
+                            pings.send_ping(Ping::opaque())?;
+                            is_pinged = true;
+                            now + pong_within
+                        }
+                    };
+                    silence.as_mut().reset(next);
+                }
+            }
+            calls.pack(&mut out);
+            push(&mut out, &mut send);
+            if !is_wanted && calls.sent.is_empty() && calls.waiting.is_empty() && out.is_empty() {
+                drop((response, send, receive));
+                if let Some(connection) = connection {
+                    let _ = timeout(CLOSED_WITHIN, connection).await;
+                }
+                return Ok(End::Unused);
             }
         }
-        Err(error) => End::NotBegun(error.to_string()),
-    };
-    orders.close();
-    for (_, answer) in calls.sent.drain() {
-        let _ = answer.send(end.answer());
-    }
-    // The remaining calls have not left the client.
-    let end = match end {
-        End::Lost(reason) => End::NotBegun(reason),
-        End::NotAgreed => End::NoStreams,
-        end => end,
-    };
-    // An order that is being sent at this moment would escape `try_recv`, and its caller would wait in vain.
-    while let Some(order) = orders.recv().await {
-        calls.take(order);
-    }
-    for call in calls.waiting {
-        let _ = call.answer.send(end.answer());
     }
 }
 
@@ -327,119 +408,6 @@ fn refusal(error: Bytes) -> Status {
     match tonic_types::Status::decode(error.clone()) {
         Ok(status) => Status::with_details(status.code.into(), status.message, error),
         Err(malformed) => Status::internal(format!("the error cannot be decoded: {malformed}")),
-    }
-}
-
-/// Carries calls until the connection ends or nobody needs it. Both `Ok` and `Err` say how the stream ended.
-async fn talk(
-    socket: Box<dyn Duplex>,
-    mut opening: Request<()>,
-    toward: Toward,
-    orders: &mut mpsc::UnboundedReceiver<Order>,
-    calls: &mut Calls,
-    latest: &Latest,
-    is_agreed: &AtomicBool,
-) -> Result<End, End> {
-    let mut builder = client::Builder::new();
-    builder
-        .initial_window_size(WINDOW_BYTES)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-        .max_frame_size(FRAME_BYTES_MAX)
-        .enable_push(false);
-    let (mut to, mut connection) = builder.handshake::<_, Bytes>(socket).await?;
-    let mut pings = connection.ping_pong().expect("this is its only use");
-    let mut connection = Some(connection);
-    latest.tell(opening.headers_mut());
-    let (mut response, mut send) = to.send_request(opening, false)?;
-    // The connection closes once the stream is dropped, too.
-    drop(to);
-    let mut receive: Option<RecvStream> = None;
-    let mut frames = Frames::new(MESSAGE_BYTES_MAX);
-    let (mut out, mut is_wanted) = (BytesMut::new(), true);
-    let opened = Instant::now();
-    // When the member was last heard, and whether it owes an answer to a ping.
-    let (mut heard, mut is_pinged) = (opened, false);
-    let (ping_after, pong_within) = toward.keep_alive();
-    let mut silence = pin!(sleep(ping_after));
-    // The number of calls that were under way together when the last answer came.
-    let mut together = 0;
-    // Why the connection has ended. Answers that came before are still to be read.
-    let mut lost: Option<End> = None;
-    loop {
-        tokio::select! {
-            biased;
-            order = orders.recv(), if is_wanted && lost.is_none() => {
-                if together.max(calls.sent.len()) > 1 {
-                    // Callers that were answered at the same moment are about to make their next call.
-                    yield_now().await;
-                }
-                match order {
-                    Some(order) => calls.take(order),
-                    None => is_wanted = false,
-                }
-                while let Ok(order) = orders.try_recv() {
-                    calls.take(order);
-                }
-            }
-            end = ended(&mut connection), if connection.is_some() => lost = Some(end),
-            room = poll_fn(|cx| send.poll_capacity(cx)), if !out.is_empty() => {
-                if !matches!(room, Some(Ok(_))) {
-                    out.clear();
-                }
-            }
-            answered = &mut response, if receive.is_none() => {
-                let answered = answered.map_err(|error| lost.take().unwrap_or(error.into()))?;
-                receive = Some(agreed(answered, toward, latest)?);
-                is_agreed.store(true, Ordering::Relaxed);
-                heard = Instant::now();
-            }
-            piece = data(&mut receive), if receive.is_some() => {
-                let Some(piece) = piece else {
-                    let trailers = receive.take().expect("it has just ended").trailers().await?;
-                    return Ok(over(trailers));
-                };
-                heard = Instant::now();
-                together = calls.sent.len();
-                frames.push(piece.map_err(|error| lost.take().unwrap_or(error.into()))?);
-                while let Some(mut answer) =
-                    frames.message::<CallAnswer>().map_err(|error| End::Lost(error.to_string()))?
-                {
-                    if !answer.leader.is_empty() {
-                        latest.hear_leader(std::mem::take(&mut answer.leader));
-                    }
-                    calls.answer(answer);
-                }
-            }
-            ponged = poll_fn(|cx| pings.poll_pong(cx)), if is_pinged => {
-                ponged?;
-                (is_pinged, heard) = (false, Instant::now());
-            }
-            () = &mut silence, if !calls.sent.is_empty() => {
-                let now = Instant::now();
-                if receive.is_none() && now - opened >= AGREED_WITHIN {
-                    return Err(End::NotAgreed);
-                }
-                let next = match (heard + ping_after > now, is_pinged) {
-                    (true, _) => heard + ping_after,
-                    (false, true) => return Err(End::Lost("the member is silent".to_owned())),
-                    (false, false) => {
-                        pings.send_ping(Ping::opaque())?;
-                        is_pinged = true;
-                        now + pong_within
-                    }
-                };
-                silence.as_mut().reset(next);
-            }
-        }
-        calls.pack(&mut out);
-        push(&mut out, &mut send);
-        if !is_wanted && calls.sent.is_empty() && calls.waiting.is_empty() && out.is_empty() {
-            drop((response, send, receive));
-            if let Some(connection) = connection {
-                let _ = timeout(CLOSED_WITHIN, connection).await;
-            }
-            return Ok(End::Unused);
-        }
     }
 }
 

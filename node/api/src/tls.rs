@@ -149,7 +149,7 @@ pub(crate) async fn tcp(address: &str) -> Result<TcpStream, ConnectError> {
     Ok(socket)
 }
 
-/// Returns the SHA-256 of `bytes` in hex. It uses the TLS library's hash, which saves another crate.
+/// Returns the SHA-256 of `bytes` in hex. The TLS library's hash saves another crate.
 pub fn sha256_hex(bytes: &[u8]) -> String {
     let suite = rustls::crypto::ring::cipher_suite::TLS13_AES_128_GCM_SHA256;
     let hash = suite

@@ -3,10 +3,12 @@
 use std::fmt;
 use std::fs;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::time::Instant;
+
+use crate::locked;
 
 /// The environment variable that names the file with the token.
 const VARIABLE: &str = "TASKSTORE_TOKEN_FILE";
@@ -50,10 +52,9 @@ impl TokenFile {
 
     /// Returns the token, if there is a file with one.
     pub fn read(&self) -> Option<Token> {
-        let mut last = self.last();
-        if let Some((_, token)) = last
-            .as_ref()
-            .filter(|(at, _)| at.elapsed() < READ_AGAIN_AFTER)
+        let mut last = locked(&self.last);
+        if let Some((at, token)) = &*last
+            && at.elapsed() < READ_AGAIN_AFTER
         {
             return token.clone();
         }
@@ -66,10 +67,6 @@ impl TokenFile {
 
     /// Lets the next call read the file, because the store says that the token has ended.
     pub fn read_again(&self) {
-        *self.last() = None;
-    }
-
-    fn last(&self) -> MutexGuard<'_, Last> {
-        self.last.lock().unwrap_or_else(PoisonError::into_inner)
+        *locked(&self.last) = None;
     }
 }

@@ -21,7 +21,7 @@ pub struct Watch<T> {
     of: PhantomData<fn() -> T>,
 }
 
-/// What a watch has seen.
+/// The records or changes that a watch has seen.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Watched<T> {
     /// All records under the prefix. This comes first, and again if the store no longer knows what was removed since

@@ -19,7 +19,7 @@ use crate::v1;
 /// without a wait that found nothing.
 const CLAIM_REST: Duration = Duration::from_secs(1);
 /// Limits the tasks of one claim; the next claim fetches more.
-const CLAIM_TASKS_MAX: usize = 1_000;
+const CLAIM_TASKS_MAX: usize = v1::bounds::CLAIM_TASKS_MAX as usize;
 /// The longest error text that the store accepts for a failed task.
 pub const ERROR_BYTES_MAX: usize = 4_096;
 
@@ -162,7 +162,6 @@ impl OneTask {
             lease_token: self.claimed.lease_token,
             ..Default::default()
         };
-        let id = task.id.clone();
         let mut work = JoinSet::new();
         #[cfg(feature = "opentelemetry")]
         work.spawn(crate::trace::attempt(task, handler));
@@ -180,7 +179,7 @@ impl OneTask {
         let outcome = tokio::select! {
             outcome = work.join_next() => outcome,
             () = given.keep(&self.client) => {
-                tracing::warn!(id, "the lease was lost; the run is dropped");
+                tracing::warn!(id = lease.id, "the lease was lost; the run is dropped");
                 return;
             }
         };
@@ -217,7 +216,13 @@ impl OneTask {
                     self.client.complete(request).await
                 }
                 Err(failure) => {
-                    let request = fail_request(lease.clone(), failure.clone());
+                    let end = failure.error.floor_char_boundary(ERROR_BYTES_MAX);
+                    let request = v1::FailRequest {
+                        lease: Some(lease.clone()),
+                        error: failure.error[..end].to_owned(),
+                        retry_after_ms: failure.retry_after_ms,
+                        discard: failure.discard,
+                    };
                     self.client.fail(request).await
                 }
             };
@@ -233,16 +238,5 @@ impl OneTask {
                 return;
             }
         }
-    }
-}
-
-fn fail_request(lease: v1::Lease, failure: Failure) -> v1::FailRequest {
-    let mut error = failure.error;
-    error.truncate(error.floor_char_boundary(ERROR_BYTES_MAX));
-    v1::FailRequest {
-        lease: Some(lease),
-        error,
-        retry_after_ms: failure.retry_after_ms,
-        discard: failure.discard,
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::Serialize;
 use tonic::Code;
 
+use crate::client::fill_in;
 use crate::error::CallError;
 use crate::lock::Lock;
 use crate::records::Records;
@@ -104,9 +105,7 @@ impl Write {
 
     /// Creates a task. Without an id it gets a new one.
     pub fn create(self, queue: &str, mut task: v1::NewTask) -> Write {
-        if task.id.is_empty() {
-            task.id = uuid::Uuid::now_v7().to_string();
-        }
+        fill_in(&mut task.id);
         self.effect(Effect::Create(v1::CreateTask {
             queue: queue.to_owned(),
             task: Some(task),

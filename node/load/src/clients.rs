@@ -7,26 +7,26 @@ use hdrhistogram::Histogram;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// The clients work so long before they count.
+/// How long the clients work before their steps count.
 const WARM_UP: Duration = Duration::from_secs(1);
 /// Pause after a failed step.
 const ERROR_PAUSE: Duration = Duration::from_millis(50);
 /// Longest latency that is recorded, in microseconds: two minutes.
 const LATENCY_US_MAX: u64 = 120_000_000;
 
-/// One of many that do the same at the same time.
+/// A client that repeats one step, at the same time as many others.
 pub trait Client: Send + 'static {
     fn step(&mut self) -> impl Future<Output = Result<Step>> + Send;
 }
 
-/// What a client has done since the last step.
+/// The result of one step.
 pub struct Step {
     pub tasks: u64,
     /// Duration of the call that is measured.
     pub took: Duration,
 }
 
-/// What the clients have measured.
+/// The figures of all clients.
 pub struct Measured {
     /// Tasks of all steps.
     pub tasks: u64,
@@ -88,11 +88,8 @@ impl Measured {
 
     /// Returns the longest time in which no step ended, between `from` and the end.
     pub fn longest_gap(&self, from: Instant) -> Duration {
-        longest_gap(
-            from,
-            self.steps.iter().map(|(at, _)| *at).collect(),
-            self.ended,
-        )
+        let steps = self.steps.iter().map(|(at, _)| *at);
+        longest_gap(from, steps.collect(), self.ended)
     }
 }
 
@@ -123,61 +120,52 @@ pub async fn run_for(
     time: Duration,
     servers: &[u32],
 ) -> Result<Measured> {
-    let phase = watch::Sender::new(Phase::Warm);
-    let running = start(clients, &phase);
-    tokio::time::sleep(WARM_UP).await;
-    phase.send_replace(Phase::Counts);
-    let (begin, used) = (Instant::now(), processor_time(servers));
-    tokio::time::sleep(time).await;
-    let all = end(running, &phase, begin);
-    let processor = processor_time(servers) - used;
-    Ok(Measured {
-        processor,
-        ..all.await?
-    })
+    let wait = async {
+        tokio::time::sleep(time).await;
+        Ok(())
+    };
+    Ok(run_during(clients, Phase::Warm, servers, wait).await?.0)
 }
 
-/// Lets the clients work for `before`, while `event` runs, and for `after`; all of it counts. Also returns the event's
-/// result and when the event began.
+/// Lets the clients work for `before` and while `event` runs; all of it counts. Also returns the event's result and when
+/// the event began.
 pub async fn run_around<T>(
     clients: Vec<impl Client>,
     before: Duration,
     event: impl Future<Output = Result<T>>,
-    after: Duration,
 ) -> Result<(Measured, T, Instant)> {
-    let phase = watch::Sender::new(Phase::Counts);
-    let running = start(clients, &phase);
-    let begin = Instant::now();
-    tokio::time::sleep(before).await;
-    let from = Instant::now();
-    let happened = event.await?;
-    tokio::time::sleep(after).await;
-    Ok((end(running, &phase, begin).await?, happened, from))
+    let later = async {
+        tokio::time::sleep(before).await;
+        Ok((Instant::now(), event.await?))
+    };
+    let (measured, (from, happened)) = run_during(clients, Phase::Counts, &[], later).await?;
+    Ok((measured, happened, from))
 }
 
-fn start(clients: Vec<impl Client>, phase: &watch::Sender<Phase>) -> JoinSet<Measured> {
-    let clients = clients.into_iter();
-    clients
-        .map(|client| run(client, phase.subscribe()))
-        .collect()
-}
-
-/// Tells the clients to stop. The future ends when they have.
-fn end(
-    mut running: JoinSet<Measured>,
-    phase: &watch::Sender<Phase>,
-    begin: Instant,
-) -> impl Future<Output = Result<Measured>> {
-    phase.send_replace(Phase::Over);
-    let ended = Instant::now();
-    async move {
-        let mut all = Measured::new();
-        while let Some(one) = running.join_next().await {
-            all.add(one?);
-        }
-        (all.elapsed, all.ended) = (ended - begin, ended);
-        Ok(all)
+/// Starts the clients in the `first` phase, and counts their steps while `event` runs.
+async fn run_during<T>(
+    clients: Vec<impl Client>,
+    first: Phase,
+    servers: &[u32],
+    event: impl Future<Output = Result<T>>,
+) -> Result<(Measured, T)> {
+    let phase = watch::Sender::new(first);
+    let start = |client| run(client, phase.subscribe());
+    let mut running: JoinSet<_> = clients.into_iter().map(start).collect();
+    if first == Phase::Warm {
+        tokio::time::sleep(WARM_UP).await;
+        phase.send_replace(Phase::Counts);
     }
+    let (begin, used) = (Instant::now(), processor_time(servers));
+    let happened = event.await?;
+    phase.send_replace(Phase::Over);
+    let mut all = Measured::new();
+    all.elapsed = all.ended - begin;
+    all.processor = processor_time(servers) - used;
+    while let Some(one) = running.join_next().await {
+        all.add(one?);
+    }
+    Ok((all, happened))
 }
 
 async fn run(mut client: impl Client, phase: watch::Receiver<Phase>) -> Measured {

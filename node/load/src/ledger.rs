@@ -1,4 +1,4 @@
-//! What a store has acknowledged to producers and workers: a store that loses or repeats some of it has failed.
+//! The tasks and results that a store has acknowledged. A store that loses or repeats any of them has failed.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};

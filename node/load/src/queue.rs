@@ -75,11 +75,9 @@ impl Queue {
     ) -> Result<Vec<Attempt>> {
         let mut attempts = Vec::with_capacity(claimed.len());
         let mut completes = Vec::with_capacity(claimed.len());
-        for v1::ClaimedTask {
-            task, lease_token, ..
-        } in claimed
-        {
-            let task = task.context("a claim without its task")?;
+        for claimed in claimed {
+            let lease_token = claimed.lease_token;
+            let task = claimed.task.context("a claim without its task")?;
             completes.push(v1::CompleteRequest {
                 result: result(&task),
                 lease: Some(v1::Lease {
@@ -141,7 +139,7 @@ impl Queue {
         let request = v1::ListRequest {
             namespace: self.namespace.clone(),
             queue: self.name.clone(),
-            page_size: 1_000,
+            page_size: v1::bounds::LIST_PAGE_SIZE_MAX as u32,
             view: v1::View::Full.into(),
             ..Default::default()
         };

@@ -15,7 +15,7 @@ use crate::queue::Queue;
 /// How long a claim waits for tasks.
 const CLAIM_WAIT_MS: u64 = 1_000;
 
-/// What there is to do.
+/// The tasks to create, and their results.
 pub trait Job: Send + Sync + 'static {
     /// Returns the tasks of the next create. None are left once it returns no task.
     fn next(&self) -> Vec<v1::NewTask>;

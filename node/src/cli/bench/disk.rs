@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 const MEASURE_FOR: Duration = Duration::from_millis(500);
-/// Size of the file. It is filled first, like the log's segments, so that no measured write allocates space.
+/// Size of the file, which is filled first, like the log's segments, so that no measured write allocates space.
 const FILE_BYTES: usize = 16 << 20;
 
 /// Returns how many appends with fdatasync the disk does per second.

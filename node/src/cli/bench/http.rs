@@ -2,7 +2,7 @@
 
 use std::net::ToSocketAddrs;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use reqwest::Client;
@@ -14,11 +14,11 @@ use super::load::NAMESPACE;
 
 pub struct HttpClient {
     client: Client,
-    /// What the paths of all calls begin with.
+    /// The beginning of the URL of each call.
     base: String,
     queue: String,
     new_task: Value,
-    /// Shows a store with rules who asks.
+    /// The token for a store with rules.
     token: Option<String>,
 }
 
@@ -61,47 +61,33 @@ impl HttpClient {
         self.post(&format!("{path}:batch"), &tasks).await.map(drop)
     }
 
-    pub async fn claim(&self, request: &v1::ClaimRequest) -> anyhow::Result<Vec<v1::ClaimedTask>> {
+    /// Returns the claimed tasks, each with its lease token.
+    pub async fn claim(&self, request: &v1::ClaimRequest) -> anyhow::Result<Vec<Value>> {
         let path = format!("queues/{}/tasks:claim", self.queue);
         let claim = json!({"tasks_max": request.tasks_max, "wait_ms": request.wait_ms});
-        let claimed = self.post(&path, &claim).await?;
-        let tasks = claimed["tasks"].as_array();
-        let read = |claimed: &Value| {
-            let text = |value: &Value| value.as_str().map(str::to_owned);
-            let id = text(&claimed["task"]["id"]).context("a task without id")?;
-            let token = text(&claimed["lease_token"]).context("a lease without token")?;
-            Ok(v1::ClaimedTask {
-                task: Some(v1::Task {
-                    id,
-                    ..Default::default()
-                }),
-                lease_token: token.parse()?,
-                ..Default::default()
-            })
-        };
-        let tasks = tasks.context("a claim without tasks")?.iter();
-        tasks.map(read).collect()
+        match self.post(&path, &claim).await?.get_mut("tasks") {
+            Some(Value::Array(tasks)) => Ok(std::mem::take(tasks)),
+            _ => bail!("a claim without tasks"),
+        }
     }
 
     /// Returns how many tasks there were.
-    pub async fn complete(&self, claimed: Vec<v1::ClaimedTask>) -> anyhow::Result<u64> {
-        let count = claimed.len() as u64;
-        let leases = claimed.into_iter().map(|claimed| {
-            let id = claimed.task.unwrap_or_default().id;
-            (id, claimed.lease_token.to_string())
-        });
-        let leases: Vec<(String, String)> = leases.collect();
-        if let [(id, token)] = &leases[..] {
-            let complete = json!({"lease_token": token});
+    pub async fn complete(&self, claimed: &[Value]) -> anyhow::Result<u64> {
+        if let [one] = claimed {
+            let id = one["task"]["id"].as_str().context("a task without id")?;
+            let complete = json!({"lease_token": one["lease_token"]});
             self.post(&format!("tasks/{id}:complete"), &complete)
                 .await?;
-        } else if count > 0 {
-            let settle = |(id, token)| json!({"complete": {"id": id, "lease_token": token}});
-            let settles: Vec<_> = leases.into_iter().map(settle).collect();
+        } else if !claimed.is_empty() {
+            let settle = |one: &Value| {
+                let (id, token) = (&one["task"]["id"], &one["lease_token"]);
+                json!({"complete": {"id": id, "lease_token": token}})
+            };
+            let settles: Vec<_> = claimed.iter().map(settle).collect();
             self.post("tasks:settle", &json!({"settles": settles}))
                 .await?;
         }
-        Ok(count)
+        Ok(claimed.len() as u64)
     }
 
     async fn post(&self, path: &str, body: &Value) -> anyhow::Result<Value> {

@@ -24,7 +24,7 @@ const CLAIM_WAIT_MS: u64 = 1_000;
 const FILLERS: usize = 4;
 /// Pause before a refused batch is sent again.
 const REFUSED_PAUSE: Duration = Duration::from_millis(50);
-/// Long, because a store that cannot keep up answers late.
+/// The deadline of a batch is long, because a store that cannot keep up answers late.
 const FILL_PATIENCE: Duration = Duration::from_secs(120);
 
 #[derive(Clone)]
@@ -65,9 +65,8 @@ impl Load {
         &self,
         before: Duration,
         event: impl Future<Output = anyhow::Result<T>>,
-        after: Duration,
     ) -> anyhow::Result<(Measured, T, Instant)> {
-        clients::run_around(self.speakers()?, before, event, after).await
+        clients::run_around(self.speakers()?, before, event).await
     }
 
     /// Creates tasks that stay pending, in the largest batches that are allowed. Returns how often a batch was sent again,
@@ -165,25 +164,35 @@ enum Wire {
 impl Client for Speaker {
     async fn step(&mut self) -> anyhow::Result<Step> {
         let begin = Instant::now();
-        if self.kind == Kind::Claim {
-            let claimed = self.claim().await?;
-            let took = begin.elapsed();
-            let tasks = self.complete(claimed).await?;
-            return Ok(Step { tasks, took });
+        if self.kind != Kind::Claim {
+            self.create().await?;
         }
-        self.create().await?;
-        let took = begin.elapsed();
-        let tasks = match (self.kind, &self.wire) {
-            (Kind::Create, _) => self.batch as u64,
+        let created = begin.elapsed();
+        let wanted = v1::ClaimRequest {
+            tasks_max: self.batch as u32,
+            wait_ms: CLAIM_WAIT_MS,
+            ..Default::default()
+        };
+        // Only the first call of a step is timed.
+        let timed = || match self.kind {
+            Kind::Claim => begin.elapsed(),
+            _ => created,
+        };
+        let (took, tasks) = match (self.kind, &self.wire) {
+            (Kind::Create, _) => (created, self.batch as u64),
             (Kind::CycleTogether, Wire::Grpc(queue)) => {
                 let completed = complete(queue, std::mem::take(&mut self.held));
-                let (tasks, claimed) = try_join(completed, queue.claim(self.wanted())).await?;
+                let (tasks, claimed) = try_join(completed, queue.claim(wanted)).await?;
                 self.held = claimed;
-                tasks
+                (created, tasks)
             }
-            _ => {
-                let claimed = self.claim().await?;
-                self.complete(claimed).await?
+            (_, Wire::Grpc(queue)) => {
+                let claimed = queue.claim(wanted).await?;
+                (timed(), complete(queue, claimed).await?)
+            }
+            (_, Wire::Http(client)) => {
+                let claimed = client.claim(&wanted).await?;
+                (timed(), client.complete(&claimed).await?)
             }
         };
         Ok(Step { tasks, took })
@@ -191,42 +200,19 @@ impl Client for Speaker {
 }
 
 impl Speaker {
-    async fn create(&mut self) -> anyhow::Result<()> {
+    async fn create(&self) -> anyhow::Result<()> {
         let task = || v1::NewTask {
             payload: self.payload.clone(),
             ..Default::default()
         };
-        match &mut self.wire {
+        match &self.wire {
             Wire::Grpc(queue) => queue.create(vec![task(); self.batch]).await,
             Wire::Http(client) => client.create(self.batch).await,
         }
     }
-
-    fn wanted(&self) -> v1::ClaimRequest {
-        v1::ClaimRequest {
-            tasks_max: self.batch as u32,
-            wait_ms: CLAIM_WAIT_MS,
-            ..Default::default()
-        }
-    }
-
-    async fn claim(&mut self) -> anyhow::Result<Vec<v1::ClaimedTask>> {
-        let request = self.wanted();
-        match &mut self.wire {
-            Wire::Grpc(queue) => queue.claim(request).await,
-            Wire::Http(client) => client.claim(&request).await,
-        }
-    }
-
-    /// Returns how many tasks were completed.
-    async fn complete(&mut self, claimed: Vec<v1::ClaimedTask>) -> anyhow::Result<u64> {
-        match &mut self.wire {
-            Wire::Grpc(queue) => complete(queue, claimed).await,
-            Wire::Http(client) => client.complete(claimed).await,
-        }
-    }
 }
 
+/// Returns how many tasks were completed.
 async fn complete(queue: &Queue, claimed: Vec<v1::ClaimedTask>) -> anyhow::Result<u64> {
     let attempts = queue.complete(claimed, |_| Bytes::new()).await?;
     let accepted = attempts.iter().filter(|attempt| attempt.is_accepted);

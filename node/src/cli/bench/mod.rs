@@ -27,7 +27,7 @@ pub struct BenchArgs {
     pub existing: bool,
     #[command(flatten)]
     pub store: Store,
-    /// Folder for the members' data. It must be on a disk, not in memory.
+    /// Folder for the members' data, which must be on a disk, not in memory.
     #[arg(long, default_value = "/var/tmp")]
     pub dir: PathBuf,
     /// Duration of each row, in seconds.

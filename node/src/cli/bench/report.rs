@@ -1,5 +1,6 @@
 //! The results of the rows: an object for programs, and for people a row of the table or a line for each figure.
 
+use load::clients::Measured;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
@@ -19,7 +20,7 @@ const COLUMNS: [(&str, &str); 10] = [
 /// Figures that only some rows of the table have. They stand below the row.
 const OF_SOME: [&str; 2] = ["snapshots", "write_gap_ms"];
 
-/// What a row has measured, each figure under its name. The names say the units.
+/// The figures of a row, each under its name. The names say the units.
 pub struct Figures(Vec<(&'static str, Value)>);
 
 impl Figures {
@@ -32,11 +33,27 @@ impl Figures {
         self.0.push((name, figure));
     }
 
-    /// Prints an object, or a line for each figure. A list has a line for each item.
-    pub fn print(&self, is_json: bool) {
-        if is_json {
-            return self.print_json();
+    /// Prints an object, or a line for each figure, with the errors of these loads at the end. A list has a line for
+    /// each item.
+    pub fn print(mut self, is_json: bool, loads: &[Measured]) {
+        self.add("errors", loads.iter().map(|load| load.errors).sum::<u64>());
+        match is_json {
+            true => self.print_json(),
+            false => self.print_lines(),
         }
+        loads.iter().for_each(warn);
+    }
+
+    /// Prints an object, or a row of the table.
+    pub fn print_row(self, is_json: bool, load: &Measured) {
+        match is_json {
+            true => self.print_json(),
+            false => self.print_cells(),
+        }
+        warn(load);
+    }
+
+    fn print_lines(&self) {
         for (name, figure) in &self.0 {
             let items = figure
                 .as_array()
@@ -47,11 +64,7 @@ impl Figures {
         }
     }
 
-    /// Prints an object, or a row of the table.
-    pub fn print_row(&self, is_json: bool) {
-        if is_json {
-            return self.print_json();
-        }
+    fn print_cells(&self) {
         let found = |name: &str| {
             let (name, figure) = self.0.iter().find(|(known, _)| *known == name)?;
             Some(text(name, figure))
@@ -69,6 +82,12 @@ impl Figures {
         let figures = self.0.iter().cloned();
         let figures: Map<_, _> = figures.map(|(name, of)| (name.to_owned(), of)).collect();
         println!("{}", Value::from(figures));
+    }
+}
+
+fn warn(load: &Measured) {
+    if let Some(error) = &load.error {
+        eprintln!("the first of {} errors: {error}", load.errors);
     }
 }
 

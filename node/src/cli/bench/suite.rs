@@ -23,6 +23,8 @@ const BACKGROUND_CLIENTS: usize = 16;
 /// Tasks in each snapshot, in addition to those of the running creates.
 const SNAPSHOT_TASKS: usize = 50_000;
 const SNAPSHOT_PAYLOAD_BYTES: usize = 1 << 10;
+/// How long clients work before an event, so that they have connected by then.
+const WARM: Duration = Duration::from_secs(1);
 
 struct Suite {
     args: BenchArgs,
@@ -105,6 +107,7 @@ impl Suite {
     }
 
     async fn load(&self, kind: Kind, clients: usize, batch: usize) -> anyhow::Result<Load> {
+        let store = self.store.as_ref();
         Ok(Load {
             kind,
             protocol: self.protocol,
@@ -113,15 +116,12 @@ impl Suite {
             batch,
             payload_bytes: self.args.payload_bytes,
             endpoints: self.spread().await?,
-            token_file: match &self.store {
+            token_file: match store {
                 Some(store) => store.has_rules.then(|| store.token_file()),
                 None => self.args.store.token_file.clone(),
             },
             is_shared: self.args.shared_client,
-            processes: self
-                .store
-                .as_ref()
-                .map_or(Vec::new(), LocalStore::processes),
+            processes: store.map_or(Vec::new(), LocalStore::processes),
         })
     }
 
@@ -130,10 +130,8 @@ impl Suite {
         if let Some(store) = &self.store {
             store.forget_resident_bytes();
         }
-        Ok(disk::fdatasync_per_second(
-            &self.dir,
-            self.args.payload_bytes,
-        )?)
+        let bytes = self.args.payload_bytes;
+        Ok(disk::fdatasync_per_second(&self.dir, bytes)?)
     }
 
     async fn creates(&self) -> anyhow::Result<()> {
@@ -143,10 +141,8 @@ impl Suite {
             None => &[("create", 0)],
         };
         for (workload, place) in places {
-            let load = Load {
-                endpoints: vec![whole.endpoints[*place].clone()],
-                ..whole.clone()
-            };
+            let mut load = whole.clone();
+            load.endpoints = vec![load.endpoints.swap_remove(*place)];
             self.measure(workload, load).await?;
         }
         Ok(())
@@ -167,9 +163,8 @@ impl Suite {
     async fn measure(&self, workload: &str, load: Load) -> anyhow::Result<()> {
         let fdatasync = self.begin_row()?;
         let measured = load.run_for(Duration::from_secs(self.args.seconds)).await?;
-        self.figures(workload, &load, &measured, fdatasync)
-            .print_row(self.args.json);
-        self.warn(&measured);
+        let figures = self.figures(workload, &load, &measured, fdatasync);
+        figures.print_row(self.args.json, &measured);
         Ok(())
     }
 
@@ -192,8 +187,7 @@ impl Suite {
         measured.latency_us = during(&measured, &cuts)?;
         let mut figures = self.figures("snapshot", &load, &measured, fdatasync);
         figures.add("snapshots", cuts.len());
-        figures.print_row(self.args.json);
-        self.warn(&measured);
+        figures.print_row(self.args.json, &measured);
         Ok(())
     }
 
@@ -204,7 +198,7 @@ impl Suite {
         store: &LocalStore,
         load: &Load,
     ) -> anyhow::Result<(Measured, Vec<Span>)> {
-        let until = Instant::now() + Duration::from_secs(1 + self.args.seconds);
+        let until = Instant::now() + WARM + Duration::from_secs(self.args.seconds);
         let cutting = async {
             let mut cuts = Vec::new();
             while Instant::now() < until {
@@ -214,8 +208,7 @@ impl Suite {
             }
             Ok(cuts)
         };
-        let second = Duration::from_secs(1);
-        let (measured, cuts, _) = load.run_around(second, cutting, Duration::ZERO).await?;
+        let (measured, cuts, _) = load.run_around(WARM, cutting).await?;
         Ok((measured, cuts))
     }
 
@@ -226,14 +219,18 @@ impl Suite {
             return Ok(());
         };
         let (before, after) = (Duration::from_secs(2), Duration::from_secs(5));
-        let (measured, killed, from) = load.run_around(before, store.kill_leader(), after).await?;
+        let kill = async {
+            let killed = store.kill_leader().await?;
+            tokio::time::sleep(after).await;
+            Ok(killed)
+        };
+        let (measured, killed, from) = load.run_around(before, kill).await?;
         store.start_again(killed).await?;
         let mut figures = self.figures("leader-kill", &load, &measured, fdatasync);
         // The longest time without an acknowledged create.
         let gap = measured.longest_gap(from);
         figures.add("write_gap_ms", gap.as_secs_f64() * 1_000.0);
-        figures.print_row(self.args.json);
-        self.warn(&measured);
+        figures.print_row(self.args.json, &measured);
         Ok(())
     }
 
@@ -257,12 +254,6 @@ impl Suite {
         // The most that one member held during the row; 0 if the store was not started here.
         figures.add("resident_bytes_max", resident_bytes_max);
         figures
-    }
-
-    fn warn(&self, measured: &Measured) {
-        if let Some(error) = &measured.error {
-            eprintln!("the first of {} errors: {error}", measured.errors);
-        }
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 
-use super::{BACKGROUND_CLIENTS, Suite};
+use super::{BACKGROUND_CLIENTS, Suite, WARM};
 use crate::cli::bench::disk::files;
 use crate::cli::bench::load::Kind;
 use crate::cli::bench::report::Figures;
@@ -26,7 +26,7 @@ impl Suite {
         let fdatasync_per_second = self.begin_row()?;
         let time = Duration::from_secs(self.args.seconds);
         let pending = self.load(Kind::Create, 1, 1).await?;
-        // Uses the largest number of clients. A store that is often idle would hide what a backup costs.
+        // The row uses the largest number of clients. A store that is often idle would hide what a backup costs.
         let clients = self.args.clients.iter().copied().max();
         let clients = clients.unwrap_or(BACKGROUND_CLIENTS);
         let creates = self.load(Kind::Create, clients, 1).await?;
@@ -49,7 +49,7 @@ impl Suite {
         let begin = Instant::now();
         store.back_up(follower, bucket, "quiet").await?;
         figures.add("backup_seconds", begin.elapsed().as_secs_f64());
-        // What the member took beyond what it had at rest.
+        // The memory that the member took beyond what it had at rest.
         let most = store.memory(follower)?.resident_bytes_max;
         figures.add("backup_memory_bytes", most.saturating_sub(at_rest));
 
@@ -65,9 +65,7 @@ impl Suite {
         let before = creates.run_for(time).await?;
         let missed = heartbeats_missed(&addresses).await?;
         let busy = store.back_up(follower, bucket, "busy");
-        // Connecting takes time too, and the other rates do not include it.
-        let warm = Duration::from_secs(1);
-        let (during, _, from) = creates.run_around(warm, busy, Duration::ZERO).await?;
+        let (during, _, from) = creates.run_around(WARM, busy).await?;
         let missed = heartbeats_missed(&addresses).await? - missed;
         let after = creates.run_for(time).await?;
         let per_second = (before.per_second() + after.per_second()) / 2.0;
@@ -80,7 +78,7 @@ impl Suite {
         let shipped_before = bytes(bucket)?;
         let address = &addresses[follower];
         let work = creates.run_for(time);
-        // A disaster would lose the writes of so many milliseconds.
+        // A disaster would lose the writes that are not shipped yet.
         let (shipped, unshipped_ms_max) = gauge_during(address, UNSHIPPED, work).await?;
         store.until_shipped(&mut shipping).await?;
         let shipped_bytes = bytes(bucket)? - shipped_before;
@@ -94,11 +92,7 @@ impl Suite {
         figures.add("restore_with_log_seconds", self.restore(bucket).await?);
 
         figures.add("elections", store.term().await? - term);
-        let all = [before, during, after, shipped];
-        let errors: u64 = all.iter().map(|measured| measured.errors).sum();
-        figures.add("errors", errors);
-        figures.print(self.args.json);
-        all.iter().for_each(|measured| self.warn(measured));
+        figures.print(self.args.json, &[before, during, after, shipped]);
         Ok(())
     }
 

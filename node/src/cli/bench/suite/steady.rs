@@ -41,9 +41,7 @@ impl Suite {
             }
             Ok(looks)
         };
-        let (measured, looks, from) = load
-            .run_around(Duration::ZERO, looks, Duration::ZERO)
-            .await?;
+        let (measured, looks, from) = load.run_around(Duration::ZERO, looks).await?;
         let mut parts = Vec::new();
         let mut since = from;
         for (until, mut part) in looks {
@@ -64,9 +62,7 @@ impl Suite {
         figures.add("resident_ratio", resident_ratio);
         let disk_ratio = ratio(last.iter().map(|part| part.disk_bytes));
         figures.add("disk_ratio", disk_ratio);
-        figures.add("errors", measured.errors);
-        figures.print(self.args.json);
-        self.warn(&measured);
+        figures.print(self.args.json, &[measured]);
         Ok(())
     }
 }

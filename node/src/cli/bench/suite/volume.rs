@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use hdrhistogram::Histogram;
 use serde_json::{Value, json};
 
-use super::{BACKGROUND_CLIENTS, Suite, during, ms};
+use super::{BACKGROUND_CLIENTS, Suite, WARM, during, ms};
 use crate::cli::bench::load::{Kind, Load};
 use crate::cli::bench::report::Figures;
 
@@ -37,7 +37,7 @@ impl Suite {
         figures.add("load_seconds", load_seconds);
         figures.add("loaded_per_second", tasks as f64 / load_seconds);
         figures.add("refused_batches", refused);
-        // From the last acknowledged task until nothing is left to write.
+        // The time from the last acknowledged task until nothing is left to write.
         figures.add("rest_seconds", store.rest().await?.as_secs_f64());
         let full = store.memory(follower)?;
         let disk = store.disk(follower)?;
@@ -73,9 +73,8 @@ impl Suite {
             clients: BACKGROUND_CLIENTS,
             ..claimer
         };
-        let second = Duration::from_secs(1);
         let claiming = claimers.run_for(time);
-        let (_, claims_busy, _) = creates.run_around(second, claiming, Duration::ZERO).await?;
+        let (_, claims_busy, _) = creates.run_around(WARM, claiming).await?;
         figures.add("claim_under_creates", latency(&claims_busy.latency_us));
 
         let alone = creates.run_for(time).await?;
@@ -87,20 +86,13 @@ impl Suite {
         figures.add("cut_seconds", cut_seconds);
 
         let learner = store.add_blank().await?;
-        let sending = async {
-            let from = Instant::now();
-            store.catch_up(learner).await?;
-            Ok((from, Instant::now()))
-        };
-        let (sent, span, _) = creates.run_around(second, sending, Duration::ZERO).await?;
+        let (sent, (), from) = creates.run_around(WARM, store.catch_up(learner)).await?;
+        let span = (from, sent.ended);
         figures.add("create_during_send", latency(&during(&sent, &[span])?));
         figures.add("send_seconds", (span.1 - span.0).as_secs_f64());
 
         let all = [claims_alone, claims_busy, alone, cut, sent];
-        let errors: u64 = all.iter().map(|measured| measured.errors).sum();
-        figures.add("errors", errors);
-        all.iter().for_each(|measured| self.warn(measured));
-        figures.print(self.args.json);
+        figures.print(self.args.json, &all);
         self.store = Some(store);
         Ok(())
     }
