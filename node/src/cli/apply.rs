@@ -5,7 +5,6 @@ mod others;
 mod schedule;
 
 use std::collections::BTreeMap;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -37,11 +36,11 @@ pub struct ApplyArgs {
 /// Prints what has changed. The exit code is 1 if the store refuses anything.
 pub async fn run(args: ApplyArgs) -> anyhow::Result<ExitCode> {
     let wanted = read_all(&args.files)?;
-    let store = args.common.session().await?;
-    store.ended(apply(&store, &args, &wanted).await)
+    let apply = async |store: &Session| apply(store, &args, &wanted).await;
+    args.common.run(apply).await
 }
 
-/// What the documents of all files say, by name.
+/// The queues and schedules of all files, by name.
 #[derive(Default)]
 struct All {
     /// `None` if no document has any.
@@ -121,11 +120,7 @@ fn add<T>(
 fn read(file: &Path) -> anyhow::Result<Vec<Document>> {
     let name = file.display();
     let text = match file.as_os_str() == "-" {
-        true => {
-            let mut text = String::new();
-            let read = std::io::stdin().read_to_string(&mut text);
-            read.map(|_| text)
-        }
+        true => std::io::read_to_string(std::io::stdin()),
         false => std::fs::read_to_string(file),
     };
     let text = text.with_context(|| format!("cannot read {name}"))?;

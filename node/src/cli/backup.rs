@@ -6,7 +6,7 @@ mod show;
 
 use std::process::ExitCode;
 
-use anyhow::{anyhow, bail};
+use anyhow::{Context, anyhow, bail};
 use serde_json::json;
 use taskstore_api::{admin, v1};
 
@@ -59,9 +59,9 @@ pub async fn run(args: BackupArgs) -> anyhow::Result<ExitCode> {
             };
             show::verified(is_json, &manifest, reached);
         }
-        Action::Drill(asked) => {
+        Action::Drill { scratch_dir } => {
             let archive = only(&at).await?;
-            let drilled = in_scratch(&archive, &asked.scratch_dir).await?;
+            let drilled = in_scratch(&archive, &scratch_dir).await?;
             show::drilled(is_json, &drilled);
         }
         Action::Export { name, file } => {
@@ -82,9 +82,9 @@ pub async fn run(args: BackupArgs) -> anyhow::Result<ExitCode> {
             }
             print_deleted(is_json, &pruned.deleted);
         }
-        Action::Check(asked) => {
+        Action::Check { cluster } => {
             let bucket = open(&at).await?;
-            let cluster = at.cluster_id.as_deref().unwrap_or(&asked.cluster);
+            let cluster = at.cluster_id.as_deref().unwrap_or(&cluster);
             let lineage = lineage(cluster, at.incarnation.unwrap_or(1))?;
             let unique = uuid::Uuid::new_v4().simple().to_string();
             check(&Archive { bucket, lineage }, &unique).await?;
@@ -177,16 +177,11 @@ async fn among(bucket: &Bucket, at: &At) -> anyhow::Result<Vec<Archive>> {
 }
 
 fn one(mut found: Vec<Archive>, what: &str) -> anyhow::Result<Archive> {
-    match (found.pop(), found.is_empty()) {
-        (Some(archive), true) => Ok(archive),
-        (None, _) => bail!("the bucket does not hold {what}"),
-        (Some(last), false) => {
-            let all = found.iter().chain([&last]);
-            let names: Vec<String> = all.map(|one| one.lineage.to_string()).collect();
-            bail!(
-                "several hold {what}: {}; choose by --cluster-id and --incarnation",
-                names.join(", ")
-            )
-        }
+    if found.len() > 1 {
+        let names: Vec<String> = found.iter().map(|one| one.lineage.to_string()).collect();
+        let names = names.join(", ");
+        bail!("several hold {what}: {names}; choose by --cluster-id and --incarnation");
     }
+    let only = found.pop();
+    only.with_context(|| format!("the bucket does not hold {what}"))
 }

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::restore::Order;
 use backup::drill::{Drilled, drill};
@@ -14,7 +14,7 @@ use backup::progress::Noted;
 
 #[derive(Debug, Clone, Args)]
 pub struct DrillArgs {
-    /// What to restore, and from which bucket, as a JSON object.
+    /// The bucket and the backup to restore, as a JSON object.
     #[arg(long, value_name = "JSON")]
     pub order: Order,
     /// Folder that contains the folder of credentials that the order names.
@@ -31,7 +31,14 @@ pub struct DrillArgs {
 /// Runs the drill. The report and the exit code show any problem.
 pub async fn run(args: DrillArgs) -> anyhow::Result<ExitCode> {
     let came_of_it = drilled(&args).await;
-    std::fs::write(&args.report, report(&came_of_it).to_string())?;
+    let report = match &came_of_it {
+        Ok(drilled) => json!({ "drilled": drilled }),
+        Err(error) => json!({ "problem": {
+            "words": error.to_string(),
+            "is_final": error.is_final(),
+        } }),
+    };
+    std::fs::write(&args.report, report.to_string())?;
     Ok(came_of_it.map(|_| ExitCode::SUCCESS)?)
 }
 
@@ -52,14 +59,4 @@ pub async fn in_scratch(archive: &Archive, scratch_dir: &Path) -> Result<Drilled
     let drilled = drilled?;
     removed?;
     Ok(drilled)
-}
-
-fn report(came_of_it: &Result<Drilled, Error>) -> Value {
-    match came_of_it {
-        Ok(drilled) => json!({ "drilled": drilled }),
-        Err(error) => json!({ "problem": {
-            "words": error.to_string(),
-            "is_final": error.is_final(),
-        } }),
-    }
 }

@@ -42,7 +42,7 @@ impl<Q: Method + Name> Options for Call<Q> {
     const WITHOUT: &[&str] = &["key", "view", "min_revision"];
 }
 
-/// What a command line says about the fields of a message.
+/// The values that a command line gives to the fields of a message.
 #[derive(Debug, Clone)]
 pub struct Fields<O> {
     pub given: Values,

@@ -39,6 +39,7 @@ use std::process::ExitCode;
 use clap::{Args, Parser, Subcommand};
 
 use self::store::InStore;
+use ::member::config::Ports;
 use limits::LOG_BUDGET_BYTES;
 use raft::config::Timings;
 
@@ -153,11 +154,11 @@ pub struct MemberArgs {
     #[arg(long)]
     pub tls_dir: PathBuf,
     /// File with CA certificates, in PEM. Only clients with a certificate that one of these has signed are
-    /// served. It is read again when it changes.
+    /// served. The file is read again when it changes.
     #[arg(long)]
     pub clients_ca_file: Option<PathBuf>,
-    /// Folder with the tokens of callers: a file for each, under its name. It may be missing, and is read again when it
-    /// changes.
+    /// Folder with the tokens of callers: a file for each, under its name. The folder may be missing, and is read again
+    /// when it changes.
     #[arg(long)]
     pub tokens_dir: Option<PathBuf>,
     /// The UID of the TaskStoreCluster that bootstrapped the cluster.
@@ -208,12 +209,12 @@ pub struct MemberArgs {
     #[arg(long, default_value_t = Timings::default().election_ms_max)]
     pub election_ms_max: u64,
     /// Folder with one folder for each set of credentials that backups may use, with one file for each value.
-    /// It is read for each backup.
+    /// The folder is read for each backup.
     #[arg(long)]
     pub backup_credentials_dir: Option<PathBuf>,
     /// How long the member still serves clients after SIGTERM, when it is no longer ready and has handed over
-    /// leadership. It should cover the time in which clients are still sent here. A second SIGTERM ends the
-    /// delay.
+    /// leadership. The delay should cover the time in which clients are still sent here. A second SIGTERM ends
+    /// the delay.
     #[arg(long, default_value_t = 0)]
     pub shutdown_delay_ms: u64,
     #[command(flatten)]
@@ -227,16 +228,16 @@ pub struct Listen {
     #[arg(long, default_value = "::")]
     pub listen_ip: IpAddr,
     /// Port for clients, with gRPC and JSON.
-    #[arg(long, default_value_t = 7400)]
+    #[arg(long, default_value_t = Ports::default().client)]
     pub client_port: u16,
     /// Port for the operator.
-    #[arg(long, default_value_t = 7401)]
+    #[arg(long, default_value_t = Ports::default().admin)]
     pub admin_port: u16,
     /// Port for the other members.
-    #[arg(long, default_value_t = 7402)]
+    #[arg(long, default_value_t = Ports::default().peer)]
     pub peer_port: u16,
     /// Port for /live, /ready and /metrics.
-    #[arg(long, default_value_t = 7403)]
+    #[arg(long, default_value_t = Ports::default().health)]
     pub health_port: u16,
 }
 
@@ -257,10 +258,10 @@ pub struct DevArgs {
     #[arg(long, value_name = "FILE")]
     pub access: Option<PathBuf>,
     /// Port for clients, with gRPC and JSON.
-    #[arg(long, default_value_t = 7400)]
+    #[arg(long, default_value_t = Ports::default().client)]
     pub client_port: u16,
     /// Port for /live, /ready and /metrics.
-    #[arg(long, default_value_t = 7403)]
+    #[arg(long, default_value_t = Ports::default().health)]
     pub health_port: u16,
 }
 

@@ -1,4 +1,4 @@
-//! What commands print. A command ends quietly once nobody reads its output any more, as behind `| head -1`.
+//! The output of commands. A command ends quietly once nobody reads its output any more, as behind `| head -1`.
 
 use std::fmt::Arguments;
 use std::io::{self, ErrorKind, IsTerminal, Write};

@@ -9,7 +9,7 @@ pub use self::args::Action;
 use self::wanted::set_values;
 pub use self::wanted::{Wanted, check, queue_settings};
 use super::shown::{fields, print_lines};
-use super::store::{PAGE_SIZE, Session};
+use super::store::Session;
 
 const COLUMNS: [&str; 5] = [
     "queue",
@@ -21,18 +21,12 @@ const COLUMNS: [&str; 5] = [
 
 /// Runs one action and prints its answer.
 pub async fn act(store: &Session, action: Action) -> anyhow::Result<()> {
-    let namespace = || store.namespace.clone();
     match action {
         Action::List { prefix, columns } => {
             let what = format!("queues in {}/{prefix}", store.namespace);
-            let request = v1::ListQueuesRequest {
-                namespace: namespace(),
-                prefix,
-                page_size: PAGE_SIZE,
-                ..Default::default()
-            };
             let print = |queues: &[v1::ListedQueue]| columns.print(queues, &COLUMNS);
             let queues = |page: v1::ListQueuesResponse| page.queues;
+            let request = store.queues(&prefix);
             store.list(request, queues, &what, print).await?;
         }
         Action::Show(it) => store.ask(it.message(&store.namespace)?, print).await?,
@@ -41,24 +35,12 @@ pub async fn act(store: &Session, action: Action) -> anyhow::Result<()> {
             let (after, changes) = wanted.apply(store, &set.queue, false).await?;
             store.tell_changes(&format!("queue {}", set.queue), &after, &changes);
         }
-        Action::Pause(on) => {
-            for queue in on.queues {
-                let namespace = namespace();
-                let request = v1::PauseQueueRequest { namespace, queue };
-                store.ask(request, print_pause).await?;
-            }
-        }
-        Action::Resume(on) => {
-            for queue in on.queues {
-                let namespace = namespace();
-                let request = v1::ResumeQueueRequest { namespace, queue };
-                store.ask(request, print_pause).await?;
-            }
-        }
+        Action::Pause(on) => set_paused(store, &on.queues, true).await?,
+        Action::Resume(on) => set_paused(store, &on.queues, false).await?,
         Action::Delete { on, with_tasks } => {
             for queue in on.queues {
                 let request = v1::DeleteQueueRequest {
-                    namespace: namespace(),
+                    namespace: store.namespace.clone(),
                     queue,
                     with_tasks,
                 };
@@ -79,11 +61,15 @@ fn print(queue: &v1::Queue) {
     print_lines(&lines);
 }
 
-fn print_pause(queue: &v1::Queue) {
-    match queue.paused {
-        true => println!("{} is paused", queue.queue),
-        false => println!("{} is not paused", queue.queue),
+async fn set_paused(store: &Session, queues: &[String], is_paused: bool) -> anyhow::Result<()> {
+    for queue in queues {
+        let queue = store.set_paused(queue, is_paused).await?;
+        store.tell(&queue, |queue| match queue.paused {
+            true => println!("{} is paused", queue.queue),
+            false => println!("{} is not paused", queue.queue),
+        });
     }
+    Ok(())
 }
 
 fn print_deleted(queue: &v1::Queue) {

@@ -9,7 +9,7 @@ use taskstore_api::v1::effect::Effect;
 use taskstore_api::{CallError, Write, v1};
 
 pub use self::args::Action;
-use self::args::{Delete, Put, Watch};
+use self::args::Put;
 use self::show::{line, print_changes, print_written};
 use super::duration::ms;
 use super::lock::is_passing;
@@ -47,23 +47,20 @@ async fn act(store: &Session, action: Action) -> anyhow::Result<bool> {
     match action {
         Action::Get { key } => get(store, key).await,
         Action::Put(put) => self::put(store, put).await,
-        Action::Delete(Delete { key, only }) => {
-            send(
-                store,
-                only.write(store, &key)?.delete(&key),
-                &key,
-                "deleted",
-            )
-            .await
+        Action::Delete { key, only } => {
+            let write = only.write(store, &key)?.delete(&key);
+            send(store, write, &key, "deleted").await
         }
-        Action::List(of) => {
-            let listed = list(store, &of.prefix, of.descending).await?;
-            if listed.count == 0 {
-                eprintln!("no records in {}/{}", store.namespace, of.prefix);
+        Action::List { prefix, descending } => {
+            if list(store, &prefix, descending).await?.count == 0 {
+                eprintln!("no records in {}/{prefix}", store.namespace);
             }
             Ok(true)
         }
-        Action::Watch(watch) => self::watch(store, watch).await,
+        Action::Watch {
+            prefix,
+            after_revision,
+        } => watch(store, prefix, after_revision).await,
     }
 }
 
@@ -135,14 +132,14 @@ async fn list(store: &Session, prefix: &str, descending: bool) -> Result<Listed,
 }
 
 /// Ends only with an error.
-async fn watch(store: &Session, watch: Watch) -> anyhow::Result<bool> {
+async fn watch(store: &Session, prefix: String, after: Option<u64>) -> anyhow::Result<bool> {
     let mut request = v1::ChangesRequest {
         namespace: store.namespace.clone(),
-        prefix: watch.prefix,
+        prefix,
         wait_ms: WATCH_MS,
         ..Default::default()
     };
-    request.after_revision = match watch.after_revision {
+    request.after_revision = match after {
         Some(revision) => revision,
         None => list(store, &request.prefix, false).await?.revision,
     };

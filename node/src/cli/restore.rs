@@ -37,7 +37,7 @@ pub struct RestoreArgs {
     /// time, everything in the bucket is restored.
     #[arg(long)]
     pub upto_time: Option<Timestamp>,
-    /// Data folder of the new store. It must not hold a store yet.
+    /// Data folder of the new store. The folder must not hold a store yet.
     #[arg(long, default_value = "taskstore-data")]
     pub data_dir: PathBuf,
     /// Prints JSON.
@@ -82,20 +82,14 @@ pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
 }
 
 fn upto(index: Option<u64>, time_ms: Option<i64>) -> Result<Upto, Error> {
-    Ok(match (index, time_ms) {
-        (None, None) => Upto::Latest,
-        (Some(index), None) => Upto::Index(index),
-        (None, Some(time_ms)) => {
-            let before = |_| Error::invalid("time", "must not be before 1970");
-            Upto::WallTimeMs(u64::try_from(time_ms).map_err(before)?)
-        }
-        (Some(_), Some(_)) => {
-            return Err(Error::invalid(
-                "upto",
-                "must have at most one of index and time",
-            ));
-        }
-    })
+    let invalid = |field, words| Err(Error::invalid(field, words));
+    match (index, time_ms.map(u64::try_from)) {
+        (None, None) => Ok(Upto::Latest),
+        (Some(index), None) => Ok(Upto::Index(index)),
+        (None, Some(Ok(time_ms))) => Ok(Upto::WallTimeMs(time_ms)),
+        (None, Some(Err(_))) => invalid("time", "must not be before 1970"),
+        (Some(_), Some(_)) => invalid("upto", "must have at most one of index and time"),
+    }
 }
 
 /// The value of `taskstore member --restore`.

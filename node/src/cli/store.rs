@@ -8,13 +8,13 @@ use std::time::Duration;
 use anyhow::anyhow;
 use clap::{Args, Subcommand};
 use prost::{Message, Name};
+use serde_json::json;
 use taskstore_api::{
     CallError, Endpoints, Identity, Method, Paged, Pem, TaskStoreClient, Trust, v1,
 };
 use tonic::Code;
 
 use super::print::tell;
-use super::setting::Values;
 use server::json::Shown;
 use server::protocol;
 
@@ -27,7 +27,7 @@ const DEADLINE: Duration = Duration::from_secs(10);
 /// How long a store may be unreachable: long enough for one that just starts.
 const REACH_PATIENCE: Duration = Duration::from_millis(1_500);
 /// Items in one page of a list.
-pub const PAGE_SIZE: u32 = 1_000;
+pub const PAGE_SIZE: u32 = v1::bounds::LIST_PAGE_SIZE_MAX as u32;
 
 /// The arguments of a command that does one of several things in a store.
 #[derive(Debug, Clone, Args)]
@@ -44,8 +44,8 @@ impl<A: Subcommand> InStore<A> {
         self,
         act: impl AsyncFnOnce(&Session, A) -> anyhow::Result<()>,
     ) -> anyhow::Result<ExitCode> {
-        let session = self.common.session().await?;
-        session.ended(act(&session, self.action).await)
+        let act = async |store: &Session| act(store, self.action).await;
+        self.common.run(act).await
     }
 }
 
@@ -104,7 +104,8 @@ pub struct Store {
     /// File with the key of your certificate, in PEM.
     #[arg(long, value_name = "FILE", global = true, env = "TASKSTORE_KEY_FILE")]
     pub key_file: Option<PathBuf>,
-    /// File with your token, for a store with rules of who may do what. It is only sent with TLS, or to this machine.
+    /// File with your token, for a store with rules of who may do what. The token is only sent with TLS, or to this
+    /// machine.
     #[arg(long, value_name = "FILE", global = true, env = "TASKSTORE_TOKEN_FILE")]
     pub token_file: Option<PathBuf>,
 }
@@ -174,6 +175,25 @@ impl Common {
             is_json: self.json,
         })
     }
+
+    /// Connects and runs a command. The exit code is 1 if the store refuses. For people, an error may say more than
+    /// what the store has refused.
+    pub async fn run(
+        &self,
+        act: impl AsyncFnOnce(&Session) -> anyhow::Result<()>,
+    ) -> anyhow::Result<ExitCode> {
+        let Err(error) = act(&self.session().await?).await else {
+            return Ok(ExitCode::SUCCESS);
+        };
+        let says_more = !self.json && error.chain().len() > 1;
+        match error.downcast_ref::<CallError>() {
+            Some(refusal) if !says_more => {
+                print_refusal(refusal, self.json);
+                Ok(ExitCode::FAILURE)
+            }
+            _ => Err(error),
+        }
+    }
 }
 
 impl Session {
@@ -231,18 +251,24 @@ impl Session {
         Ok(())
     }
 
-    /// Returns the exit code of a command. For people, an error may say more than what the store has refused.
-    pub fn ended(&self, done: anyhow::Result<()>) -> anyhow::Result<ExitCode> {
-        let Err(error) = done else {
-            return Ok(ExitCode::SUCCESS);
-        };
-        let says_more = !self.is_json && error.chain().len() > 1;
-        match error.downcast_ref::<CallError>() {
-            Some(refusal) if !says_more => {
-                print_refusal(refusal, self.is_json);
-                Ok(ExitCode::FAILURE)
-            }
-            _ => Err(error),
+    /// Pauses a queue or ends its pause. Returns the queue as it then is.
+    pub async fn set_paused(&self, queue: &str, is_paused: bool) -> Result<v1::Queue, CallError> {
+        let (namespace, queue) = (self.namespace.clone(), queue.to_owned());
+        if is_paused {
+            let pause = v1::PauseQueueRequest { namespace, queue };
+            return self.client.pause_queue(pause).await;
+        }
+        let resume = v1::ResumeQueueRequest { namespace, queue };
+        self.client.resume_queue(resume).await
+    }
+
+    /// Returns the request for all queues whose names begin with `prefix`.
+    pub fn queues(&self, prefix: &str) -> v1::ListQueuesRequest {
+        v1::ListQueuesRequest {
+            namespace: self.namespace.clone(),
+            prefix: prefix.to_owned(),
+            page_size: PAGE_SIZE,
+            ..Default::default()
         }
     }
 }
@@ -250,15 +276,11 @@ impl Session {
 /// Prints what the store has refused, beside the output.
 pub fn print_refusal(error: &CallError, is_json: bool) {
     if is_json {
-        let own = [
-            ("reason", error.reason()),
-            ("detail", error.message.as_str()),
-        ];
-        let own = own.map(|(name, text)| (name.to_owned(), text.into()));
-        let facts = error.facts.iter();
-        let facts = facts.map(|(name, value)| (name.clone(), value.as_str().into()));
-        let problem: Values = own.into_iter().chain(facts).collect();
-        eprintln!("{:#}", serde_json::Value::from(problem));
+        let mut problem = json!({ "reason": error.reason(), "detail": error.message });
+        for (name, value) in &error.facts {
+            problem[name] = value.as_str().into();
+        }
+        eprintln!("{problem:#}");
         return;
     }
     eprintln!("{error}");

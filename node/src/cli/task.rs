@@ -18,9 +18,7 @@ const WORKER: &str = "taskstore-cli";
 
 /// Runs one action and prints its answer.
 pub async fn act(store: &Session, action: Action) -> anyhow::Result<()> {
-    let Session {
-        client, namespace, ..
-    } = store;
+    let (client, namespace) = (&store.client, &store.namespace);
     match action {
         Action::Create(create) => {
             let task = v1::NewTask {
@@ -82,9 +80,7 @@ pub async fn act(store: &Session, action: Action) -> anyhow::Result<()> {
 
 /// Acts on all tasks that match, or on one after the other, up to the first that the store refuses.
 async fn act_on(store: &Session, on: Targets, action: v1::Action) -> anyhow::Result<()> {
-    let Session {
-        client, namespace, ..
-    } = store;
+    let (client, namespace) = (&store.client, &store.namespace);
     if on.ids.is_empty() {
         let filter = v1::Filter {
             finished_from_ms: on.since.unwrap_or(0),

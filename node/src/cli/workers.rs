@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use taskstore_api::{CallError, v1};
+use taskstore_api::v1;
 
 use super::columns::Columns;
 use super::store::{Common, PAGE_SIZE, Session};
@@ -21,25 +21,14 @@ pub struct WorkersArgs {
 
 /// Prints all running tasks by their workers. The exit code is 1 if the store refuses.
 pub async fn run(args: WorkersArgs) -> anyhow::Result<ExitCode> {
-    let store = args.common.session().await?;
-    let done = show(&store, args.prefix, &args.columns).await;
-    store.ended(done.map_err(Into::into))
+    let show = async |store: &Session| show(store, &args).await;
+    args.common.run(show).await
 }
 
-async fn show(
-    store: &Session,
-    prefix: String,
-    columns: &Columns<v1::Task>,
-) -> Result<(), CallError> {
-    let all = v1::ListQueuesRequest {
-        namespace: store.namespace.clone(),
-        prefix,
-        page_size: PAGE_SIZE,
-        ..Default::default()
-    };
+async fn show(store: &Session, args: &WorkersArgs) -> anyhow::Result<()> {
     let mut queues = Vec::new();
     let read = |page: v1::ListQueuesResponse| queues.extend(page.queues);
-    store.client.pages(all, read).await?;
+    store.client.pages(store.queues(&args.prefix), read).await?;
     queues.retain(|queue| queue.stats.is_some_and(|stats| stats.running > 0));
     let mut tasks = Vec::new();
     for queue in queues {
@@ -63,7 +52,7 @@ async fn show(
     store.tell_in(v1::View::Basic, &found, |found| {
         match found.tasks.is_empty() {
             true => eprintln!("no worker has a task"),
-            false => columns.print(&found.tasks, &["worker", "queue", "id"]),
+            false => args.columns.print(&found.tasks, &["worker", "queue", "id"]),
         }
     });
     Ok(())

@@ -18,18 +18,13 @@ pub async fn find(store: &Session, named: &All) -> Result<Vec<Other>, CallError>
     let mut others = Vec::new();
     if let Some(named) = &named.queues {
         let mut unnamed = Vec::new();
-        let request = v1::ListQueuesRequest {
-            namespace: store.namespace.clone(),
-            page_size: PAGE_SIZE,
-            ..Default::default()
-        };
         let read = |page: v1::ListQueuesResponse| {
             let set = page.queues.into_iter();
             let set = set.filter(|queue| queue.has_rules || queue.paused);
             let names = set.map(|queue| queue.queue);
             unnamed.extend(names.filter(|name| !named.contains_key(name)));
         };
-        store.client.pages(request, read).await?;
+        store.client.pages(store.queues(""), read).await?;
         for queue in unnamed {
             if !is_of_sqs(store, &queue).await? {
                 others.push(Other::Queue(queue));
@@ -52,7 +47,7 @@ pub async fn find(store: &Session, named: &All) -> Result<Vec<Other>, CallError>
     Ok(others)
 }
 
-/// Whether a client of SQS has made the queue. Its rules are what makes it behave like one of SQS.
+/// Whether a client of SQS has made the queue. The rules of such a queue make it behave like one of SQS.
 async fn is_of_sqs(store: &Session, queue: &str) -> Result<bool, CallError> {
     let request = v1::GetRecordsRequest {
         namespace: store.namespace.clone(),
@@ -73,14 +68,12 @@ impl Other {
         match self {
             Other::Queue(queue) => {
                 let set = v1::SetQueueRequest {
-                    namespace: namespace.clone(),
+                    namespace,
                     queue: queue.clone(),
                     rules: None,
                 };
                 client.set_queue(set).await?;
-                let queue = queue.clone();
-                let resume = v1::ResumeQueueRequest { namespace, queue };
-                client.resume_queue(resume).await?;
+                store.set_paused(queue, false).await?;
             }
             Other::Schedule(name) => {
                 let name = name.clone();

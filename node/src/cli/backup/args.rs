@@ -80,7 +80,11 @@ pub enum Action {
         with_log: bool,
     },
     /// Rehearses a restore, and checks that the previous backup and the log lead to the newest backup.
-    Drill(Drill),
+    Drill {
+        /// Folder for temporary files. The drill needs room there for a snapshot and a new member's volume.
+        #[arg(long, default_value_os_t = std::env::temp_dir())]
+        scratch_dir: PathBuf,
+    },
     /// Downloads a backup to this disk as one snapshot file, and verifies it.
     Export {
         /// Name of the backup.
@@ -96,7 +100,11 @@ pub enum Action {
     /// Deletes the backups that need not be kept, but never the newest one.
     Prune(Prune),
     /// Checks that these credentials may do everything that backups need.
-    Check(Check),
+    Check {
+        /// Cluster id of the store that will write there. The store need not have written anything yet.
+        #[arg(default_value = "check")]
+        cluster: String,
+    },
 }
 
 #[derive(Debug, Clone, Args)]
@@ -126,13 +134,6 @@ pub struct Create {
 }
 
 #[derive(Debug, Clone, Args)]
-pub struct Drill {
-    /// Folder for temporary files. The drill needs room there for a snapshot and a new member's volume.
-    #[arg(long, default_value_os_t = std::env::temp_dir())]
-    pub scratch_dir: PathBuf,
-}
-
-#[derive(Debug, Clone, Args)]
 pub struct Prune {
     /// Deletes all backups but this many of the newest.
     #[arg(long)]
@@ -145,24 +146,14 @@ pub struct Prune {
     pub in_use: Vec<String>,
 }
 
-#[derive(Debug, Clone, Args)]
-pub struct Check {
-    /// Cluster id of the store that will write there. It need not have written anything yet.
-    #[arg(default_value = "check")]
-    pub cluster: String,
-}
-
 impl At {
     pub fn destination(&self) -> anyhow::Result<Destination> {
         if self.url.is_empty() {
             anyhow::bail!("name the bucket with --url, such as s3://bucket/prefix");
         }
-        let ca_pem = match &self.ca_file {
-            None => None,
-            Some(file) => {
-                let read = std::fs::read_to_string(file);
-                Some(read.with_context(|| format!("cannot read the CA file {}", file.display()))?)
-            }
+        let read = |file: &PathBuf| {
+            let text = std::fs::read_to_string(file);
+            text.with_context(|| format!("cannot read the CA file {}", file.display()))
         };
         Ok(Destination {
             url: self.url.clone(),
@@ -170,7 +161,7 @@ impl At {
             region: self.region.clone(),
             path_style: self.path_style,
             account: self.account.clone(),
-            ca_pem,
+            ca_pem: self.ca_file.as_ref().map(read).transpose()?,
             encryption_keys: self.encryption_keys_dir.clone(),
         })
     }

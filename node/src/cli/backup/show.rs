@@ -62,12 +62,7 @@ pub fn listed(is_json: bool, all: &[(Lineage, Vec<Listed>)]) {
 }
 
 fn row(lineage: &Lineage, listed: &Listed) -> Value {
-    let mut row = json!({
-        "cluster_id": lineage.cluster_id,
-        "incarnation": lineage.incarnation,
-        "name": listed.name,
-    });
-    let facts = match &listed.state {
+    let mut row = match &listed.state {
         State::Complete(manifest) => json!({
             "state": "complete",
             "created_at_ms": manifest.created_at_ms,
@@ -81,9 +76,9 @@ fn row(lineage: &Lineage, listed: &Listed) -> Value {
         }
         State::Unreadable(error) => json!({ "state": "unreadable", "error": error.to_string() }),
     };
-    if let (Value::Object(row), Value::Object(facts)) = (&mut row, facts) {
-        row.extend(facts);
-    }
+    row["cluster_id"] = json!(lineage.cluster_id);
+    row["incarnation"] = json!(lineage.incarnation);
+    row["name"] = json!(listed.name);
     row
 }
 

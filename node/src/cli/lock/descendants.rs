@@ -8,7 +8,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// How often it is looked whether processes are left.
+/// Time between two looks for processes that are left.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// Ends all descendants of a process: with SIGTERM, and with SIGKILL what is left after the grace time.
@@ -34,7 +34,7 @@ pub async fn end(ancestor: Pid, grace: Duration) {
     }
 }
 
-/// Returns the first process that this one has started, if that has not ended. It has adopted the others since.
+/// Returns the first process that this one has started, if that has not ended. Later children are adopted ones.
 pub fn first_child(parent: Pid) -> Option<Pid> {
     let children = running().into_iter().filter(|row| row.parent == parent);
     let first = children.min_by_key(|row| (row.started, row.id.as_raw_pid()));

@@ -5,7 +5,7 @@ use taskstore_api::v1;
 
 /// Name of the lock.
 pub const NAME: &str = "TASKSTORE_LOCK";
-/// The fencing token. It is greater than that of each earlier holder.
+/// The fencing token, which is greater than that of each earlier holder.
 pub const TOKEN: &str = "TASKSTORE_LOCK_TOKEN";
 
 /// Returns the lease of the lock around this process.

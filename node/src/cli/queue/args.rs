@@ -39,7 +39,7 @@ pub enum Action {
 #[command(after_help = "The value `default` takes a rule back.")]
 #[command(group = ArgGroup::new("any").args(names::<v1::QueueRules>()).required(true).multiple(true))]
 pub struct Set {
-    /// Name of the queue. It needs no tasks yet.
+    /// Name of the queue, which needs no tasks yet.
     pub queue: String,
     #[command(flatten)]
     pub rules: Fields<v1::QueueRules>,

@@ -1,4 +1,4 @@
-//! What a user wants of a queue, and the changes that lead there.
+//! The settings that a user wants a queue to have, and the changes that lead there.
 
 use anyhow::anyhow;
 use prost::Name;
@@ -41,21 +41,19 @@ impl Wanted {
         queue: &str,
         is_dry: bool,
     ) -> anyhow::Result<(v1::Queue, Vec<String>)> {
-        let (client, namespace) = (&store.client, &store.namespace);
-        let (namespace, queue) = (|| namespace.clone(), || queue.to_owned());
         let get = v1::GetQueueRequest {
-            namespace: namespace(),
-            queue: queue(),
+            namespace: store.namespace.clone(),
+            queue: queue.to_owned(),
         };
-        let before = client.get_queue(get).await?;
+        let before = store.client.get_queue(get).await?;
         let was = set_values(&before);
         let mut will_be = was.clone();
         will_be.extend(self.0.clone());
         let changes = changes(queue_settings(), &was, &will_be);
         let paused = will_be.remove(PAUSED) == Some(true.into());
         let set = v1::SetQueueRequest {
-            namespace: namespace(),
-            queue: queue(),
+            namespace: store.namespace.clone(),
+            queue: queue.to_owned(),
             rules: Some(message(&will_be)?),
         };
         let mut after = v1::Queue {
@@ -69,17 +67,13 @@ impl Wanted {
         }
         // The queue is paused while its rules change, so that no task starts by half of what is wanted.
         if paused && !before.paused {
-            let (namespace, queue) = (namespace(), queue());
-            let pause = v1::PauseQueueRequest { namespace, queue };
-            client.pause_queue(pause).await?;
+            store.set_paused(queue, true).await?;
         }
         if after.rules != before.rules {
-            after.rules = client.set_queue(set).await?.rules;
+            after.rules = store.client.set_queue(set).await?.rules;
         }
         if before.paused && !paused {
-            let (namespace, queue) = (namespace(), queue());
-            let resume = v1::ResumeQueueRequest { namespace, queue };
-            client.resume_queue(resume).await?;
+            store.set_paused(queue, false).await?;
         }
         Ok((after, changes))
     }

@@ -22,11 +22,30 @@ pub enum Action {
     /// Puts a value under a key.
     Put(Put),
     /// Lists records in the order of their keys.
-    List(List),
+    List {
+        /// Lists only records whose keys begin with this.
+        #[arg(default_value = "", hide_default_value = true)]
+        prefix: String,
+        /// Begins with the last key.
+        #[arg(long)]
+        descending: bool,
+    },
     /// Deletes a record, if there is one.
-    Delete(Delete),
+    Delete {
+        /// Key of the record.
+        key: String,
+        #[command(flatten)]
+        only: OnlyIf,
+    },
     /// Shows the records that there are, and then each change until you stop it.
-    Watch(Watch),
+    Watch {
+        /// Shows only records whose keys begin with this.
+        #[arg(default_value = "", hide_default_value = true)]
+        prefix: String,
+        /// Shows only what has changed since this revision.
+        #[arg(long, value_name = "REVISION")]
+        after_revision: Option<u64>,
+    },
 }
 
 #[derive(Debug, Clone, Args)]
@@ -52,14 +71,6 @@ pub struct Put {
 }
 
 #[derive(Debug, Clone, Args)]
-pub struct Delete {
-    /// Key of the record.
-    pub key: String,
-    #[command(flatten)]
-    pub only: OnlyIf,
-}
-
-#[derive(Debug, Clone, Args)]
 pub struct OnlyIf {
     /// Changes the record only if it still has this revision.
     #[arg(long, value_name = "REVISION")]
@@ -68,26 +79,6 @@ pub struct OnlyIf {
     /// lock cannot be changed otherwise.
     #[arg(long)]
     pub if_locked: bool,
-}
-
-#[derive(Debug, Clone, Args)]
-pub struct List {
-    /// Lists only records whose keys begin with this.
-    #[arg(default_value = "", hide_default_value = true)]
-    pub prefix: String,
-    /// Begins with the last key.
-    #[arg(long)]
-    pub descending: bool,
-}
-
-#[derive(Debug, Clone, Args)]
-pub struct Watch {
-    /// Shows only records whose keys begin with this.
-    #[arg(default_value = "", hide_default_value = true)]
-    pub prefix: String,
-    /// Shows only what has changed since this revision.
-    #[arg(long, value_name = "REVISION")]
-    pub after_revision: Option<u64>,
 }
 
 impl OnlyIf {

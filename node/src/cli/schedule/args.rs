@@ -31,7 +31,7 @@ pub enum Action {
 pub struct Set {
     /// Name of the schedule.
     pub name: String,
-    /// Name of the queue that gets the tasks. It needs no setup.
+    /// Name of the queue that gets the tasks. The queue needs no setup.
     #[arg(long)]
     pub queue: String,
     /// Minute, hour, day of the month, month and day of the week, such as '30 2 * * *'.

@@ -20,7 +20,7 @@ pub enum Action {
     Claim(Request<v1::ClaimRequest>),
     /// Settles a claimed task as done.
     Complete(Request<v1::CompleteRequest>),
-    /// Settles a claimed task as failed. It is tried again unless this was its last attempt.
+    /// Settles a claimed task as failed. The task is tried again unless this was its last attempt.
     Fail(Request<v1::FailRequest>),
     /// Gives a claimed task back untouched, now or for later.
     Release(Request<v1::ReleaseRequest>),
@@ -80,7 +80,7 @@ fn moment_ms(text: &str) -> Result<u64, &'static str> {
 
 #[derive(Debug, Clone, Args)]
 pub struct Create {
-    /// Name of the queue. It needs no setup.
+    /// Name of the queue, which needs no setup.
     pub queue: String,
     #[command(flatten)]
     pub payload: Payload,
@@ -91,7 +91,7 @@ pub struct Create {
 #[derive(Debug, Clone, Args)]
 #[group(multiple = false)]
 pub struct Payload {
-    /// What the worker gets.
+    /// The text that the worker gets.
     #[arg(long, value_name = "TEXT")]
     pub payload: Option<String>,
     /// File with the payload, or `-` for the standard input.

@@ -64,26 +64,16 @@ pub fn print_settled(settled: &v1::SettleResponse) {
 pub fn print_task(task: &v1::Task, is_full: bool) {
     let waits = waits::because(task).map(|cause| format!("because {cause}"));
     let (left, failed) = (task.children, task.children_failed);
-    let children = format!("{left} not finished, {failed} failed");
+    let children = (left + failed > 0).then(|| format!("{left} not finished, {failed} failed"));
+    let (made, most, abandoned) = (task.attempts, task.attempts_max, task.abandonments);
+    let attempts = format!("{made} of {most}, abandoned {abandoned}");
     let first = [
         ("id", task.id.clone()),
         ("queue", format!("{}/{}", task.namespace, task.queue)),
         ("state", state_name(task.state)),
         ("waits", waits.unwrap_or_default()),
-        (
-            "children",
-            match left + failed {
-                0 => String::new(),
-                _ => children,
-            },
-        ),
-        (
-            "attempts",
-            format!(
-                "{} of {}, abandoned {}",
-                task.attempts, task.attempts_max, task.abandonments
-            ),
-        ),
+        ("children", children.unwrap_or_default()),
+        ("attempts", attempts),
     ];
     let mut lines = first.map(|(name, text)| (name.to_owned(), text)).to_vec();
     let others = fields(task).into_iter();
