@@ -96,7 +96,7 @@ impl Consensus {
         Consensus { raft, role, budget }
     }
 
-    /// Returns what is left of this member's log.
+    /// Returns the budget of this member's log.
     pub fn budget(&self) -> &Arc<Budget> {
         &self.budget
     }
@@ -145,8 +145,7 @@ impl Consensus {
         EngineWatch(self.raft.metrics())
     }
 
-    /// Follows who leads, and the members. Whoever needs no more than that wakes far more rarely than with
-    /// `watch_metrics`.
+    /// Follows who leads, and the members. This watch wakes far more rarely than that of `watch_metrics`.
     pub fn watch_standing(&self) -> StandingWatch {
         EngineWatch(self.raft.server_metrics())
     }
@@ -235,13 +234,7 @@ impl Consensus {
 
     /// Lets the engine purge the log up to and including `index`.
     pub async fn purge(&self, index: u64) {
-        if self
-            .metrics()
-            .purged
-            .as_ref()
-            .map_or(0, |log_id| log_id.index())
-            < index
-        {
+        if self.metrics().purged.map_or(0, |purged| purged.index) < index {
             let _ = self.raft.trigger().purge_log(index).await;
         }
     }

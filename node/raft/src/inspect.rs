@@ -1,7 +1,9 @@
 //! Reads what a volume's log and snapshot say about the cluster, without starting Raft.
 
 use std::io;
+use std::pin::pin;
 
+use futures::TryStreamExt;
 use openraft::storage::RaftLogReader;
 use openraft::{EntryPayload, StoredMembership as Stored};
 use taskstore_api::v1;
@@ -28,17 +30,12 @@ pub async fn read<D: Disk>(
         known = Some(with_meta(handle.clone())?.meta.last_membership);
     }
     let hooks = LogHooks::only_fatal(end_process());
-    let mut log = LogStore::start(recovered, LogOptions::default(), hooks)?;
-    let end = range.next();
-    let mut at = range.first;
-    while at < end {
-        let entries = log.limited_get_log_entries(at, end).await?;
-        let Some(last) = entries.last() else { break };
-        at = last.log_id.index() + 1;
-        for entry in entries {
-            if let EntryPayload::Membership(membership) = entry.payload {
-                known = Some(Stored::new(Some(entry.log_id), membership));
-            }
+    let log = LogStore::start(recovered, LogOptions::default(), hooks)?;
+    let mut reader = log.clone();
+    let mut entries = pin!(reader.entries_stream(range.first..range.next()).await);
+    while let Some(entry) = entries.try_next().await? {
+        if let EntryPayload::Membership(membership) = entry.payload {
+            known = Some(Stored::new(Some(entry.log_id), membership));
         }
     }
     tokio::task::spawn_blocking(move || log.close())

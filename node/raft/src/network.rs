@@ -31,7 +31,7 @@ use super::transport::mux::CallError;
 use super::transport::peers::{Peer, Peers};
 use super::transport::snapshot::{SendError, SnapshotSource};
 use super::transport::wire::{
-    Heartbeat, HeartbeatAnswer, TransferAnswer, TransferAsk, VoteAnswer, VoteAsk, log_id_out,
+    Heartbeat, HeartbeatAnswer, TransferAnswer, TransferAsk, VoteAnswer, VoteAsk,
 };
 use super::transport::{pauses, snapshot};
 use storage::types::{MemberName, TypeConfig, Vote};
@@ -135,9 +135,9 @@ impl<S: SnapshotSource> Network<S> {
         ttl: Duration,
     ) -> Result<StreamAppendResult<C>, RPCError<C>> {
         let beat = Heartbeat {
-            vote: (&request.vote).into(),
-            prev: log_id_out(request.prev_log_id.as_ref()),
-            leader_commit: log_id_out(request.leader_commit.as_ref()),
+            vote: request.vote.into(),
+            prev: request.prev_log_id.map(Into::into),
+            leader_commit: request.leader_commit.map(Into::into),
         };
         let answer: HeartbeatAnswer = self
             .control(Tag::Heartbeat, RPCTypes::AppendEntries, &beat, ttl)

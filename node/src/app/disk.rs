@@ -141,20 +141,15 @@ pub async fn load<D: log::disk::Disk>(
         }) => choose(home, identity, &read, Look::Whole).await?,
         chosen => chosen?,
     };
-    let Chosen {
-        decision,
-        held,
-        surveyed,
-    } = chosen;
     let fatal = options.hooks.fatal.clone();
-    let started = begin(home, read, decision, options).await?;
+    let started = begin(home, read, chosen.decision, options).await?;
     let clear = started.clear_installing;
     let (dir, scratch) = (home.snapshots_directory(), home.scratch_directory());
     let (lineage, stamped) = (identity.lineage(), home.clone());
     let store = blocking(move || {
-        let snapshots = Snapshots::open(&dir, lineage, surveyed)?;
+        let snapshots = Snapshots::open(&dir, lineage, chosen.surveyed)?;
         let scratch = Scratch::open(&scratch, SPILL_FREE_BYTES_MIN)?;
-        let store = Store::with(snapshots, scratch, held, bounds(), fatal)?;
+        let store = Store::with(snapshots, scratch, chosen.held, bounds(), fatal)?;
         if clear {
             store.snapshots().clear_installing()?;
         }

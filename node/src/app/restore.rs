@@ -10,7 +10,7 @@
 //! The restore may be interrupted at any moment and repeated: the volume is blank until the last rename.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,6 +27,7 @@ use backup::progress::Noted;
 use backup::restore::{Facts, restore};
 use member::config::RestoreOrder;
 use member::{Member, Phase, log_id};
+use storage::files::if_there;
 use storage::identity::{RESTORING, Volume};
 use storage::log::Geometry;
 use storage::rewrite::Successor;
@@ -126,10 +127,8 @@ pub async fn fill(
 ) -> Result<Facts, Error> {
     let folder = folder(volume);
     // An earlier attempt may have left files.
-    match fs::remove_dir_all(&folder) {
-        Err(error) if error.kind() != ErrorKind::NotFound => return Err(error.into()),
-        _ => fs::create_dir(&folder)?,
-    }
+    if_there(fs::remove_dir_all(&folder))?;
+    fs::create_dir(&folder)?;
     let bucket = order.from.connect(&order.credentials).await?;
     let store = &order.wanted.lineage.cluster_id;
     let identity = &successor.identity;
@@ -182,10 +181,8 @@ fn write_note(folder: &Path, note: &Note) -> io::Result<()> {
 
 /// Reads the note of a volume that was filled. Returns `None` if it was lost: a member does not need it.
 fn read_note(folder: &Path) -> io::Result<Option<Note>> {
-    match fs::read(folder.join(FACTS)) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        bytes => Ok(serde_json::from_slice(&bytes?).ok()),
-    }
+    let bytes = if_there(fs::read(folder.join(FACTS)))?;
+    Ok(bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok()))
 }
 
 fn facts_message(Note { facts, is_claimed }: Note) -> v1::RestoredFacts {

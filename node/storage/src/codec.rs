@@ -25,20 +25,19 @@ const MEMBERSHIP_LAYOUT: u8 = 1;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
-    #[error("{what} ends early")]
-    Short { what: &'static str },
-    #[error("{what} has the unknown layout {tag}")]
-    Unknown { what: &'static str, tag: u8 },
-    #[error("{what} is not valid: {reason}")]
-    Invalid { what: &'static str, reason: String },
+    #[error("{0} ends early")]
+    Short(&'static str),
+    #[error("{0} has the unknown layout {1}")]
+    Unknown(&'static str, u8),
+    #[error("membership is not valid: {0}")]
+    InvalidMembership(String),
 }
 
-fn need(from: &impl Buf, bytes: usize, what: &'static str) -> Result<(), CodecError> {
+pub(crate) fn need(from: &impl Buf, bytes: usize, what: &'static str) -> Result<(), CodecError> {
     if from.remaining() < bytes {
-        Err(CodecError::Short { what })
-    } else {
-        Ok(())
+        return Err(CodecError::Short(what));
     }
+    Ok(())
 }
 
 pub fn log_id(term: u64, index: u64) -> LogId {
@@ -57,10 +56,7 @@ pub fn get_log_id(from: &mut impl Buf) -> Result<Option<LogId>, CodecError> {
     match tag {
         0 => Ok(None),
         1 => Ok(Some(log_id(term, index))),
-        tag => Err(CodecError::Unknown {
-            what: "log id",
-            tag,
-        }),
+        tag => Err(CodecError::Unknown("log id", tag)),
     }
 }
 
@@ -77,7 +73,7 @@ pub fn get_vote(from: &mut impl Buf) -> Result<Option<Vote>, CodecError> {
         0 => Ok(None),
         1 => Ok(Some(Vote::new(term, voted_for))),
         2 => Ok(Some(Vote::new_committed(term, voted_for))),
-        tag => Err(CodecError::Unknown { what: "vote", tag }),
+        tag => Err(CodecError::Unknown("vote", tag)),
     }
 }
 
@@ -103,22 +99,18 @@ fn put_count(count: usize, out: &mut impl BufMut) {
 
 pub fn get_membership(from: &mut impl Buf) -> Result<Membership, CodecError> {
     const WHAT: &str = "membership";
-    let invalid = |reason: String| CodecError::Invalid { what: WHAT, reason };
+    let invalid = CodecError::InvalidMembership;
     need(from, 2, WHAT)?;
     let tag = from.get_u8();
     if tag != MEMBERSHIP_LAYOUT {
-        return Err(CodecError::Unknown { what: WHAT, tag });
+        return Err(CodecError::Unknown(WHAT, tag));
     }
     let mut configs = Vec::new();
     for _ in 0..from.get_u8() {
         need(from, 2, WHAT)?;
         let voters = usize::from(from.get_u16_le());
         need(from, voters * 8, WHAT)?;
-        configs.push(
-            (0..voters)
-                .map(|_| from.get_u64_le())
-                .collect::<BTreeSet<u64>>(),
-        );
+        configs.push(BTreeSet::from_iter((0..voters).map(|_| from.get_u64_le())));
     }
     need(from, 2, WHAT)?;
     let mut nodes = BTreeMap::new();
@@ -140,10 +132,8 @@ pub fn put_stored_membership(stored: &StoredMembership, out: &mut impl BufMut) {
 }
 
 pub fn get_stored_membership(from: &mut impl Buf) -> Result<StoredMembership, CodecError> {
-    Ok(StoredMembership::new(
-        get_log_id(from)?,
-        get_membership(from)?,
-    ))
+    let log_id = get_log_id(from)?;
+    Ok(StoredMembership::new(log_id, get_membership(from)?))
 }
 
 /// The head that precedes an entry's payload.
@@ -161,10 +151,7 @@ impl EntryHead {
         let log_id = log_id(from.get_u64_le(), from.get_u64_le());
         let body_bytes = from.get_u32_le() as usize;
         if !(KIND_BLANK..=KIND_MEMBERSHIP).contains(&kind) {
-            return Err(CodecError::Unknown {
-                what: "entry",
-                tag: kind,
-            });
+            return Err(CodecError::Unknown("entry", kind));
         }
         Ok(EntryHead {
             kind,

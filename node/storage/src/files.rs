@@ -99,31 +99,19 @@ struct StepWriter<'a> {
     begun_bytes: u64,
 }
 
-impl StepWriter<'_> {
-    /// Makes the disk start writing new data. The kernel cannot drop dirty pages, so this advice makes it
-    /// write them.
-    fn write_out(&mut self) -> io::Result<()> {
-        let bytes = self.written_bytes - self.begun_bytes;
-        if let Some(bytes) = NonZeroU64::new(bytes).filter(|bytes| bytes.get() >= WRITE_OUT_BYTES) {
-            fadvise(
-                &self.to.file,
-                self.begun_bytes,
-                Some(bytes),
-                Advice::DontNeed,
-            )?;
-            self.begun_bytes = self.written_bytes;
-        }
-        Ok(())
-    }
-}
-
 impl Write for StepWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let written = take(self.step, Act::Write(&self.to.path), || {
             (&self.to.file).write(bytes)
         })?;
         self.written_bytes += written as u64;
-        self.write_out()?;
+        let (file, waiting) = (&self.to.file, self.written_bytes - self.begun_bytes);
+        if waiting >= WRITE_OUT_BYTES {
+            // The kernel cannot drop dirty pages, so this advice makes it start writing them.
+            let length = NonZeroU64::new(waiting);
+            fadvise(file, self.begun_bytes, length, Advice::DontNeed)?;
+            self.begun_bytes = self.written_bytes;
+        }
         Ok(written)
     }
 
@@ -177,13 +165,13 @@ pub fn create_directory(step: Step, directory: &Path) -> io::Result<()> {
 
 pub fn remove_if_there(step: Step, path: &Path) -> io::Result<()> {
     let removed = take(step, Act::Remove(path), || fs::remove_file(path));
-    unless_missing(removed)
+    if_there(removed).map(drop)
 }
 
 /// Removes a directory with its content, if it exists.
 pub fn remove_tree_if_there(step: Step, path: &Path) -> io::Result<()> {
     let removed = take(step, Act::Remove(path), || fs::remove_dir_all(path));
-    unless_missing(removed)
+    if_there(removed).map(drop)
 }
 
 /// Removes everything in a directory, but not the directory itself.
@@ -200,11 +188,16 @@ pub fn empty_directory(step: Step, path: &Path) -> io::Result<()> {
     })
 }
 
-fn unless_missing(removed: io::Result<()>) -> io::Result<()> {
-    match removed {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
+/// Turns the error of a missing file or directory into `None`.
+pub fn if_there<T>(done: io::Result<T>) -> io::Result<Option<T>> {
+    match done {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        done => done.map(Some),
     }
+}
+
+pub fn paths_in(dir: &Path) -> io::Result<Vec<PathBuf>> {
+    fs::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect()
 }
 
 /// Returns the bytes that this process can still use on the path's volume.
@@ -217,6 +210,14 @@ pub fn free_bytes(path: &Path) -> io::Result<u64> {
 pub fn bad(reason: impl Into<Box<dyn Error + Send + Sync>>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)
 }
+
+/// Returns from the function with the error of `bad`. The arguments are those of `format!`.
+macro_rules! bail_bad {
+    ($($reason:tt)+) => {
+        return Err($crate::files::bad(format!($($reason)+)))
+    };
+}
+pub(crate) use bail_bad;
 
 /// Whether a read failed because of the disk's content: bytes are wrong, missing or unreadable. Any other
 /// error may be gone at the next try.

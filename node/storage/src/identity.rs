@@ -17,16 +17,16 @@
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use rustix::fs::{FlockOperation, flock};
 
 use super::files::{
-    ChangedFile, create_directory, is_damage, remove_if_there, remove_tree_if_there, rename,
+    ChangedFile, create_directory, if_there, remove_if_there, remove_tree_if_there, rename,
     replace, sync_directory,
 };
 use super::log::segment::{self, Space};
-use super::log::{Geometry, LogError};
+use super::log::{Geometry, LogError, bail_damage};
 use super::step::Step;
 
 mod stamp;
@@ -79,21 +79,17 @@ impl Volume {
 
     pub fn content(&self) -> Result<Content, LogError> {
         let Some(name) = self.current()? else {
-            return match self.first_foreign_name()? {
-                Some(name) => Err(LogError::damage(format!(
-                    "the volume holds {name} but no {CURRENT}"
-                ))),
-                None => Ok(Content::Blank),
-            };
+            if let Some(name) = self.first_foreign_name()? {
+                bail_damage!("the volume holds {name} but no {CURRENT}");
+            }
+            return Ok(Content::Blank);
         };
         let directory = self.root.join(&name);
         if !directory.try_exists()? {
             if name == FIRST && self.root.join(FORMATTING).try_exists()? {
                 return Ok(Content::Blank);
             }
-            return Err(LogError::damage(format!(
-                "{CURRENT} names {name}, which is missing"
-            )));
+            bail_damage!("{CURRENT} names {name}, which is missing");
         }
         let home = Home::open(directory)?;
         sync_directory(Step::VolumeSync, &self.root)?;
@@ -103,16 +99,16 @@ impl Volume {
 
     /// Returns the name of the directory in use, or `None` if there is no `CURRENT` file.
     fn current(&self) -> Result<Option<String>, LogError> {
-        let current = match fs::read_to_string(self.root.join(CURRENT)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            current => current.map_err(|error| of_read(CURRENT, error))?,
+        let current = if_there(fs::read_to_string(self.root.join(CURRENT)));
+        let Some(current) = current.map_err(|error| LogError::of_read(CURRENT, error))? else {
+            return Ok(None);
         };
         let name = current.trim_end();
         // A garbage name is rejected here, because the file system's own error for it would not point to
         // the damage.
         let is_ours = |c: char| c.is_ascii_alphanumeric() || c == '-';
         if name.is_empty() || name.len() > NAME_BYTES_MAX || !name.chars().all(is_ours) {
-            return Err(LogError::damage(format!("{CURRENT} names {name:?}")));
+            bail_damage!("{CURRENT} names {name:?}");
         }
         Ok(Some(name.to_owned()))
     }
@@ -189,14 +185,6 @@ fn remove_unfinished(directory: &Path) -> io::Result<()> {
     remove_tree_if_there(Step::UnfinishedRemove, directory)
 }
 
-/// Classifies a failed read, and adds the file's name to a damage message.
-fn of_read(what: &str, error: io::Error) -> LogError {
-    match is_damage(&error) {
-        true => LogError::Damage(format!("{what} cannot be read: {error}")),
-        false => LogError::Io(error),
-    }
-}
-
 /// A store directory and its stamp.
 #[derive(Debug, Clone)]
 pub struct Home {
@@ -206,11 +194,10 @@ pub struct Home {
 
 impl Home {
     fn open(directory: PathBuf) -> Result<Home, LogError> {
-        let stamp = match fs::read(directory.join(STAMP)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Err(LogError::damage("the identity file is missing"));
-            }
-            bytes => Stamp::decode(&bytes.map_err(|error| of_read("the identity file", error))?)?,
+        let stamp = match if_there(fs::read(directory.join(STAMP))) {
+            Ok(Some(bytes)) => Stamp::decode(&bytes)?,
+            Ok(None) => bail_damage!("the identity file is missing"),
+            Err(error) => return Err(LogError::of_read("the identity file", error)),
         };
         Ok(Home {
             directory,
@@ -231,10 +218,12 @@ impl Home {
     }
 
     pub fn stamp(&self) -> Stamp {
-        self.stamp
-            .lock()
-            .expect("holders of this lock only copy and write")
-            .clone()
+        self.lock().clone()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Stamp> {
+        let stamp = self.stamp.lock();
+        stamp.expect("holders of this lock only copy and write")
     }
 
     pub fn log_directory(&self) -> PathBuf {
@@ -284,10 +273,7 @@ impl Home {
     }
 
     fn change(&self, change: impl FnOnce(&mut Stamp)) -> io::Result<()> {
-        let mut stamp = self
-            .stamp
-            .lock()
-            .expect("holders of this lock only copy and write");
+        let mut stamp = self.lock();
         let mut next = stamp.clone();
         change(&mut next);
         if next != *stamp {

@@ -116,21 +116,8 @@ impl<D: Disk> LogStore<D> {
         options: LogOptions,
         hooks: LogHooks,
     ) -> io::Result<LogStore<D>> {
-        let Recovered {
-            segments,
-            head,
-            range,
-            vote,
-            committed,
-            index,
-            ..
-        } = recovered;
-        let shared = Shared::new(
-            (head, range, index),
-            (vote, committed),
-            options.ring_bytes_max,
-            options.quiet,
-        );
+        let segments = recovered.segments.clone();
+        let shared = Shared::new(recovered, options.ring_bytes_max, options.quiet);
         let shared = Arc::new(shared);
         let fatal = hooks.fatal.clone();
         let (ended, end) = (shared.clone(), fatal.clone());
@@ -139,13 +126,8 @@ impl<D: Disk> LogStore<D> {
             end("log writer", &io::Error::other(reason));
             ended.fail(reason);
         });
-        let (writer, on_disk) = Writer::new(
-            shared.clone(),
-            segments.clone(),
-            (head, range, vote),
-            hooks,
-            options.mark_every,
-        );
+        let (writer, on_disk) =
+            Writer::new(shared.clone(), segments.clone(), hooks, options.mark_every);
         let thread = std::thread::Builder::new()
             .name("log-writer".into())
             .spawn(move || {
@@ -194,7 +176,7 @@ impl<D: Disk> LogStore<D> {
     }
 
     /// Returns how many bytes the log's files hold from the entry with this index on. A restart from a
-    /// snapshot reads that much.
+    /// snapshot reads these bytes.
     pub fn bytes_from(&self, index: u64) -> u64 {
         let geometry = self.owner.segments.geometry();
         self.owner.shared.lock().bytes_from(index, geometry)
@@ -236,7 +218,7 @@ impl<D: Disk> LogStore<D> {
         self.owner.on_disk.used_percent.clone()
     }
 
-    /// Returns what is left of the log, for those who fill it.
+    /// Returns the budget, which says how much may still go into the log.
     pub fn budget(&self) -> &Arc<Budget> {
         &self.owner.budget
     }
@@ -252,12 +234,8 @@ impl<D: Disk> LogStore<D> {
     /// least one.
     pub async fn entries(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<Entry>> {
         loop {
-            let plan = self
-                .owner
-                .shared
-                .lock()
-                .plan(range.clone(), bytes_max)
-                .map_err(invalid_data)?;
+            let plan = self.owner.shared.lock().plan(range.clone(), bytes_max);
+            let plan = plan.map_err(invalid_data)?;
             if plan.stretches.is_empty() {
                 return Ok(plan.recent);
             }

@@ -35,8 +35,8 @@ pub use receive::SnapshotReceiver;
 pub use write::{Frozen, PayloadSource};
 
 use super::files::{
-    ChangedFile, bad, create_directory, is_damage, remove_if_there, rename, replace,
-    sync_directory, write_synced,
+    ChangedFile, bad, create_directory, if_there, is_damage, paths_in, remove_if_there, rename,
+    replace, sync_directory, write_synced,
 };
 use super::identity::Lineage;
 use super::step::Step;
@@ -57,13 +57,8 @@ pub struct SnapshotFile {
 
 /// Lists the snapshots of a folder, newest first. A missing folder has none.
 pub fn list(dir: &Path) -> io::Result<Vec<SnapshotFile>> {
-    let entries = match fs::read_dir(dir) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        entries => entries?,
-    };
     let mut files = Vec::new();
-    for entry in entries {
-        let path = entry?.path();
+    for path in if_there(paths_in(dir))?.unwrap_or_default() {
         if let Some(position) = position_in(&path) {
             files.push(SnapshotFile { position, path });
         }
@@ -136,7 +131,7 @@ impl Snapshots {
     /// half-received file stays, so that its transfer can resume.
     pub fn open(dir: &Path, identity: Lineage, surveyed: Vec<Surveyed>) -> io::Result<Snapshots> {
         create_directory(Step::SnapshotsFolder, dir)?;
-        for path in paths(dir)? {
+        for path in paths_in(dir)? {
             if name_of(&path).ends_with(".tmp") && !name_of(&path).starts_with(RECEIVING) {
                 remove_if_there(Step::HalfCutRemove, &path)?;
             }
@@ -219,19 +214,13 @@ impl Snapshots {
         payloads: &mut dyn PayloadSource,
     ) -> io::Result<SnapshotHandle> {
         let path = self.dir.join(CUT_TEMPORARY);
-        let written = ChangedFile::create(Step::CutCreate, &path).and_then(|file| {
-            let places = write::encode(
-                frozen,
-                payloads,
-                &self.identity,
-                file.writer(Step::CutWrite),
-            )?;
+        let checked = ChangedFile::create(Step::CutCreate, &path).and_then(|file| {
+            let writer = file.writer(Step::CutWrite);
+            let places = write::encode(frozen, payloads, &self.identity, writer)?;
             file.sync(Step::CutSync)?;
             // Drops the cached pages, so that the check below reads from the disk and not from memory.
             rustix::fs::fadvise(file.file(), 0, None, rustix::fs::Advice::DontNeed)?;
-            Ok(places)
-        });
-        let checked = written.and_then(|places| {
+            drop(file);
             Ok(SnapshotHandle {
                 places: Arc::new(places),
                 ..SnapshotHandle::open(&path, &self.identity)?
@@ -344,9 +333,8 @@ fn marker_text(position: Position) -> Vec<u8> {
 
 /// Returns the position of the snapshot whose install is unfinished, if there is one.
 pub fn installing(dir: &Path) -> io::Result<Option<Position>> {
-    let text = match fs::read_to_string(dir.join(INSTALLING)) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        text => text?,
+    let Some(text) = if_there(fs::read_to_string(dir.join(INSTALLING)))? else {
+        return Ok(None);
     };
     let position = Position::parse(&text);
     let unreadable = || bad(format!("the installing marker reads {text:?}"));
@@ -355,22 +343,15 @@ pub fn installing(dir: &Path) -> io::Result<Option<Position>> {
 
 /// Keeps a damaged file for inspection. It replaces the previous one.
 fn put_aside(dir: &Path, path: &Path) -> io::Result<()> {
-    for other in paths(dir)? {
+    for other in paths_in(dir)? {
         if other.extension().is_some_and(|is| is == BAD_EXTENSION) {
             remove_if_there(Step::OlderBadRemove, &other)?;
         }
     }
     tracing::warn!(path = %path.display(), "a bad snapshot is put aside");
-    rename(
-        Step::BadRename,
-        path,
-        &path.with_added_extension(BAD_EXTENSION),
-    )?;
+    let aside = path.with_added_extension(BAD_EXTENSION);
+    rename(Step::BadRename, path, &aside)?;
     sync_directory(Step::BadSync, dir)
-}
-
-fn paths(dir: &Path) -> io::Result<Vec<PathBuf>> {
-    fs::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect()
 }
 
 fn name_of(path: &Path) -> &str {

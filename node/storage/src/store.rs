@@ -182,7 +182,7 @@ impl Store {
 }
 
 impl Drop for Store {
-    /// The drop would otherwise wait until a snapshot is cut.
+    /// Stops a snapshot that is being cut, because the drop of the cutter waits for it.
     fn drop(&mut self) {
         self.shared.is_ending.store(true, Ordering::Relaxed);
     }

@@ -1,4 +1,4 @@
-//! Where the payloads of the state are.
+//! The places of the state's payloads.
 //!
 //! | Task created | Payload |
 //! |---|---|
@@ -43,14 +43,9 @@ pub struct Cold {
 impl Tiers {
     /// The payloads of a state that was loaded from this snapshot.
     pub fn of(snapshot: SnapshotHandle) -> Tiers {
-        let cold = Cold {
-            snapshot: Some(snapshot),
-            spills: Default::default(),
-        };
-        Tiers {
-            cold,
-            ..Tiers::default()
-        }
+        let mut tiers = Tiers::default();
+        tiers.cold.snapshot = Some(snapshot);
+        tiers
     }
 
     pub fn note(&mut self, effects: impl IntoIterator<Item = PayloadEffect>) {
@@ -104,14 +99,11 @@ impl Tiers {
             bytes += payload.len() + PAYLOAD_BYTES;
             takes
         });
-        Some(
-            oldest
-                .map(|(seq, payload)| (*seq, payload.clone()))
-                .collect(),
-        )
+        let oldest = oldest.map(|(seq, payload)| (*seq, payload.clone()));
+        Some(oldest.collect())
     }
 
-    /// Whether memory holds so many payloads that apply has to wait.
+    /// Whether memory holds its limit of payloads, so that apply has to wait.
     pub fn are_full(&self) -> bool {
         self.fresh_bytes >= PAYLOADS_MEMORY_BYTES_MAX
     }

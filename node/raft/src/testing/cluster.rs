@@ -106,7 +106,7 @@ pub struct Member<S> {
     pub peers: Arc<Peers>,
     pub consensus: Consensus,
     pub above: Arc<S>,
-    /// What the member reports about itself.
+    /// The member's report about itself.
     pub own: watch::Sender<Facts>,
     pub log: LogStore,
     stop: CancellationToken,

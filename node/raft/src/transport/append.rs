@@ -8,9 +8,7 @@ use openraft::raft::{
 };
 
 use super::frame::{FrameError, Tag, decode, decode_whole, encode};
-use super::wire::{
-    AppendHead, AppendOutcome, EntryHead, EntryKind, Membership, log_id_in, log_id_out,
-};
+use super::wire::{AppendHead, AppendOutcome, EntryHead, EntryKind, Membership};
 use storage::types::{Entry, EntryBytes, LogId, TypeConfig};
 
 pub fn put_append(
@@ -20,18 +18,16 @@ pub fn put_append(
 ) -> Result<(), FrameError> {
     let head = AppendHead {
         session,
-        vote: (&request.vote).into(),
-        prev: log_id_out(request.prev_log_id.as_ref()),
-        leader_commit: log_id_out(request.leader_commit.as_ref()),
+        vote: request.vote.into(),
+        prev: request.prev_log_id.map(Into::into),
+        leader_commit: request.leader_commit.map(Into::into),
         entries: length(request.entries.len())?,
     };
     encode(Tag::Append, &head, buffer)?;
     let payloads: usize = request.entries.iter().map(entry_bytes).sum();
     buffer.reserve(payloads);
-    request
-        .entries
-        .iter()
-        .try_for_each(|entry| put_entry(entry, buffer))
+    let mut entries = request.entries.iter();
+    entries.try_for_each(|entry| put_entry(entry, buffer))
 }
 
 fn entry_bytes(entry: &Entry) -> usize {
@@ -53,7 +49,7 @@ fn put_entry(entry: &Entry, buffer: &mut BytesMut) -> Result<(), FrameError> {
         }
     };
     let head = EntryHead {
-        log_id: (&entry.log_id).into(),
+        log_id: entry.log_id.into(),
         kind,
         bytes: length(content.len())?,
     };
@@ -71,15 +67,13 @@ pub fn read_append(mut body: Bytes) -> Result<(u64, AppendEntriesRequest<TypeCon
         entries.push(read_entry(&mut body)?);
     }
     if !body.is_empty() {
-        return Err(malformed(format!(
-            "{} bytes behind the last entry",
-            body.len()
-        )));
+        let left = body.len();
+        return Err(malformed(format!("{left} bytes behind the last entry")));
     }
     let request = AppendEntriesRequest {
         vote: head.vote.into(),
-        prev_log_id: log_id_in(head.prev),
-        leader_commit: log_id_in(head.leader_commit),
+        prev_log_id: head.prev.map(Into::into),
+        leader_commit: head.leader_commit.map(Into::into),
         entries,
     };
     consecutive(&request)?;
@@ -88,12 +82,10 @@ pub fn read_append(mut body: Bytes) -> Result<(u64, AppendEntriesRequest<TypeCon
 
 fn read_entry(body: &mut Bytes) -> Result<Entry, FrameError> {
     let head: EntryHead = decode(Tag::Append, body)?;
-    let bytes = head.bytes as usize;
-    if bytes > body.len() {
-        return Err(malformed(format!(
-            "an entry of {bytes} bytes in a frame that has {} left",
-            body.len()
-        )));
+    let (bytes, left) = (head.bytes as usize, body.len());
+    if bytes > left {
+        let reason = format!("an entry of {bytes} bytes in a frame that has {left} left");
+        return Err(malformed(reason));
     }
     let content = body.split_to(bytes);
     let payload = match head.kind {
@@ -112,18 +104,11 @@ fn read_entry(body: &mut Bytes) -> Result<Entry, FrameError> {
 
 /// Checks that the indexes of the entries are consecutive, because openraft trusts its caller with that.
 fn consecutive(request: &AppendEntriesRequest<TypeConfig>) -> Result<(), FrameError> {
-    let first = request
-        .prev_log_id
-        .as_ref()
-        .map_or(0, |prev| prev.index.saturating_add(1));
-    match (first..)
-        .zip(&request.entries)
-        .find(|(index, entry)| entry.log_id.index != *index)
-    {
-        Some((index, entry)) => Err(malformed(format!(
-            "entry {} where {index} belongs",
-            entry.log_id.index
-        ))),
+    let prev = request.prev_log_id;
+    let first = prev.map_or(0, |prev| prev.index.saturating_add(1));
+    let indexes = request.entries.iter().map(|entry| entry.log_id.index);
+    match (first..).zip(indexes).find(|(index, found)| index != found) {
+        Some((index, found)) => Err(malformed(format!("entry {found} where {index} belongs"))),
         None => Ok(()),
     }
 }
@@ -139,11 +124,8 @@ fn malformed(reason: impl ToString) -> FrameError {
 /// Returns the last log id that matches if the request succeeds: that of its last entry, or of the entry
 /// before it.
 pub fn last_of(request: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
-    request
-        .entries
-        .last()
-        .map(|entry| entry.log_id)
-        .or(request.prev_log_id)
+    let last = request.entries.last();
+    last.map(|entry| entry.log_id).or(request.prev_log_id)
 }
 
 /// `prev` and `last` are those of the request that was answered.
@@ -153,13 +135,13 @@ pub fn outcome_out(
     last: Option<LogId>,
 ) -> AppendOutcome {
     match answer {
-        AppendEntriesResponse::Success => AppendOutcome::Matched(log_id_out(last.as_ref())),
+        AppendEntriesResponse::Success => AppendOutcome::Matched(last.map(Into::into)),
         AppendEntriesResponse::PartialSuccess(matched) => {
-            AppendOutcome::Matched(log_id_out(matched.as_ref()))
+            AppendOutcome::Matched(matched.map(Into::into))
         }
-        AppendEntriesResponse::HigherVote(vote) => AppendOutcome::HigherVote((&vote).into()),
+        AppendEntriesResponse::HigherVote(vote) => AppendOutcome::HigherVote(vote.into()),
         AppendEntriesResponse::Conflict => match prev {
-            Some(prev) => AppendOutcome::Conflict((&prev).into()),
+            Some(prev) => AppendOutcome::Conflict(prev.into()),
             // Nothing can conflict with the start of the log.
             None => AppendOutcome::Matched(None),
         },
@@ -168,7 +150,7 @@ pub fn outcome_out(
 
 pub fn outcome_in(outcome: AppendOutcome) -> StreamAppendResult<TypeConfig> {
     match outcome {
-        AppendOutcome::Matched(last) => Ok(log_id_in(last)),
+        AppendOutcome::Matched(last) => Ok(last.map(Into::into)),
         AppendOutcome::Conflict(at) => Err(StreamAppendError::Conflict(at.into())),
         AppendOutcome::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote.into())),
     }

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::append::put_append;
 use super::dial::DialError;
-use super::frame::{Frame, FrameError, Tag, decode_whole};
+use super::frame::{Frame, FrameError, Tag};
 use super::peers::{Leased, Peer};
 use super::wire::{AppendAnswer, AppendOutcome};
 use super::{COMMIT_WANTED_FOR, Options};
@@ -192,7 +192,7 @@ async fn next_request<I: Stream + Unpin>(input: &mut Option<I>) -> Option<I::Ite
     }
 }
 
-/// What the follower says.
+/// A message of the follower.
 enum Heard {
     Answer(AppendOutcome),
     CommitWanted,
@@ -204,7 +204,7 @@ fn read(frame: Option<Frame>, session: u64) -> Result<Option<Heard>, FrameError>
     match frame.tag {
         Tag::CommitWanted => Ok(Some(Heard::CommitWanted)),
         Tag::AppendAnswer => {
-            let answer: AppendAnswer = decode_whole(frame.tag, frame.body)?;
+            let answer: AppendAnswer = frame.decode()?;
             Ok((answer.session == session).then_some(Heard::Answer(answer.outcome)))
         }
         other => Err(FrameError::Unexpected(other)),

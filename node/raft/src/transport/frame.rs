@@ -7,6 +7,7 @@ use std::io;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 const PREFIX_BYTES: usize = 4;
@@ -65,6 +66,13 @@ impl Tag {
 pub struct Frame {
     pub tag: Tag,
     pub body: Bytes,
+}
+
+impl Frame {
+    /// Reads the one value that is the whole body.
+    pub fn decode<T: DeserializeOwned>(self) -> Result<T, FrameError> {
+        decode_whole(self.tag, self.body)
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -144,12 +152,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         if bytes == 0 {
             return Err(FrameError::Empty);
         }
-        if bytes > self.bytes_max {
-            return Err(FrameError::TooLong {
-                bytes,
-                bytes_max: self.bytes_max,
-            });
-        }
+        check_length(bytes, self.bytes_max)?;
         if let Some(tag) = self.buffer.get(PREFIX_BYTES) {
             Tag::parse(*tag)?;
         }
@@ -162,6 +165,13 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         let tag = Tag::parse(body.get_u8())?;
         Ok(Taken::Frame(Frame { tag, body }))
     }
+}
+
+fn check_length(bytes: usize, bytes_max: usize) -> Result<(), FrameError> {
+    if bytes > bytes_max {
+        return Err(FrameError::TooLong { bytes, bytes_max });
+    }
+    Ok(())
 }
 
 enum Taken {
@@ -202,12 +212,7 @@ impl<W: AsyncWrite + Unpin> FrameWriter<W> {
         self.buffer.put_u8(tag as u8);
         let outcome = encode(&mut self.buffer).and_then(|()| {
             let bytes = self.buffer.len() - start - PREFIX_BYTES;
-            if bytes > self.bytes_max {
-                return Err(FrameError::TooLong {
-                    bytes,
-                    bytes_max: self.bytes_max,
-                });
-            }
+            check_length(bytes, self.bytes_max)?;
             let length = u32::try_from(bytes).expect("the bound of a frame fits into its length");
             self.buffer[start..start + PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
             Ok(())
@@ -284,7 +289,7 @@ pub fn encoded(tag: Tag, value: &impl Serialize) -> Result<Bytes, FrameError> {
 }
 
 /// Reads one value from the front of `body` and leaves the rest.
-pub fn decode<T: serde::de::DeserializeOwned>(tag: Tag, body: &mut Bytes) -> Result<T, FrameError> {
+pub fn decode<T: DeserializeOwned>(tag: Tag, body: &mut Bytes) -> Result<T, FrameError> {
     let (value, rest) = postcard::take_from_bytes(body).map_err(|e| tag.malformed(e))?;
     let taken = body.len() - rest.len();
     body.advance(taken);
@@ -292,10 +297,7 @@ pub fn decode<T: serde::de::DeserializeOwned>(tag: Tag, body: &mut Bytes) -> Res
 }
 
 /// Reads one value that must be all of `body`.
-pub fn decode_whole<T: serde::de::DeserializeOwned>(
-    tag: Tag,
-    mut body: Bytes,
-) -> Result<T, FrameError> {
+pub fn decode_whole<T: DeserializeOwned>(tag: Tag, mut body: Bytes) -> Result<T, FrameError> {
     let value = decode(tag, &mut body)?;
     if body.is_empty() {
         return Ok(value);

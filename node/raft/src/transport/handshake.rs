@@ -1,7 +1,7 @@
 //! The first frames of a connection. Both sides say who they are, and an unexpected peer is refused with a
 //! reason that both sides log.
 
-use super::frame::{FrameError, Tag, decode_whole};
+use super::frame::{FrameError, Tag};
 use super::tls;
 use super::wire::{Hello, Lane, Refuse, RefuseCause, VERSION_MAX, VERSION_MIN, Welcome};
 use super::{Conn, Me};
@@ -26,7 +26,7 @@ pub struct Caller {
     pub lane: Lane,
 }
 
-fn refuse(cause: RefuseCause, reason: String) -> Refuse {
+pub(super) fn refuse(cause: RefuseCause, reason: String) -> Refuse {
     Refuse { cause, reason }
 }
 
@@ -46,31 +46,25 @@ pub async fn dial(conn: &mut Conn, me: &Me, to: u64, lane: Lane) -> Result<(), H
     let frame = conn.reader.expect().await?;
     match frame.tag {
         Tag::Welcome => {
-            let welcome: Welcome = decode_whole(frame.tag, frame.body)?;
+            let welcome: Welcome = frame.decode()?;
             check_welcome(me, to, &welcome).map_err(HandshakeError::RefusedPeer)?;
             conn.reader.set_bytes_max(FRAME_BYTES_MAX);
             conn.version = welcome.version;
             Ok(())
         }
-        Tag::Refuse => Err(HandshakeError::RefusedByPeer(decode_whole(
-            frame.tag, frame.body,
-        )?)),
+        Tag::Refuse => Err(HandshakeError::RefusedByPeer(frame.decode()?)),
         other => Err(FrameError::Unexpected(other).into()),
     }
 }
 
 fn check_welcome(me: &Me, to: u64, welcome: &Welcome) -> Result<(), Refuse> {
     if !(VERSION_MIN..=VERSION_MAX).contains(&welcome.version) {
-        return Err(refuse(
-            RefuseCause::Version,
-            format!("it chose version {}", welcome.version),
-        ));
+        let reason = format!("it chose version {}", welcome.version);
+        return Err(refuse(RefuseCause::Version, reason));
     }
     if welcome.from != to {
-        return Err(refuse(
-            RefuseCause::MemberId,
-            format!("wanted member {to}, met {}", welcome.from),
-        ));
+        let reason = format!("wanted member {to}, met {}", welcome.from);
+        return Err(refuse(RefuseCause::MemberId, reason));
     }
     check_identity(me, &welcome.cluster_id, welcome.incarnation)
 }
@@ -97,7 +91,7 @@ pub async fn accept(
     if frame.tag != Tag::Hello {
         return Err(FrameError::Unexpected(frame.tag).into());
     }
-    let hello: Hello = decode_whole(frame.tag, frame.body)?;
+    let hello: Hello = frame.decode()?;
     match check_hello(me, &hello, &certificates) {
         Ok(version) => {
             let welcome = Welcome {
@@ -139,17 +133,13 @@ fn check_hello(me: &Me, hello: &Hello, certificates: &Presented) -> Result<u16, 
         let reason = format!("this is member {}, not {}", me.member_id, hello.to);
         return Err(refuse(RefuseCause::MemberId, reason));
     }
-    if hello.from == me.member_id || hello.from >> 32 != u64::from(me.incarnation) {
-        let reason = format!(
-            "no peer of member {} can be member {}",
-            me.member_id, hello.from
-        );
+    let (own, from) = (me.member_id, hello.from);
+    if from == own || from >> 32 != u64::from(me.incarnation) {
+        let reason = format!("no peer of member {own} can be member {from}");
         return Err(refuse(RefuseCause::MemberId, reason));
     }
-    tls::verify_name(
-        certificates.as_deref(),
-        &tls::member_name(&me.cluster_id, hello.from),
-    )
-    .map_err(|e| refuse(RefuseCause::Certificate, e.to_string()))?;
+    let name = tls::member_name(&me.cluster_id, from);
+    tls::verify_name(certificates.as_deref(), &name)
+        .map_err(|e| refuse(RefuseCause::Certificate, e.to_string()))?;
     Ok(version)
 }

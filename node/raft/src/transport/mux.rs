@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
+use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -48,6 +49,12 @@ pub struct Mux {
 const WAITING: u8 = 0;
 const SENT: u8 = 1;
 const GIVEN_UP: u8 = 2;
+
+/// Moves a waiting call to the next stage. Returns false if the call no longer waits.
+fn ends_waiting(stage: &AtomicU8, next: u8) -> bool {
+    let moved = stage.compare_exchange(WAITING, next, Ordering::AcqRel, Ordering::Acquire);
+    moved.is_ok()
+}
 
 struct Call {
     number: u64,
@@ -112,16 +119,12 @@ impl Mux {
         body: Bytes,
         deadline: Instant,
     ) -> Result<Bytes, CallError> {
-        let stopped = || CallError::NotSent("the connection is closing".into());
-        let permit = match self.calls.try_reserve() {
-            Ok(permit) => permit,
-            Err(mpsc::error::TrySendError::Full(())) => {
-                return Err(CallError::NotSent(
-                    "too many calls wait for this member".into(),
-                ));
-            }
-            Err(mpsc::error::TrySendError::Closed(())) => return Err(stopped()),
-        };
+        let not_sent = |reason: &str| CallError::NotSent(reason.into());
+        let stopped = || not_sent("the connection is closing");
+        let permit = self.calls.try_reserve().map_err(|error| match error {
+            TrySendError::Full(()) => not_sent("too many calls wait for this member"),
+            TrySendError::Closed(()) => stopped(),
+        })?;
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let stage = Arc::new(AtomicU8::new(WAITING));
         let (answer, answered) = oneshot::channel();
@@ -143,15 +146,13 @@ impl Mux {
                 outcome.unwrap_or_else(|_| Err(stopped()))
             }
             Err(_) => {
-                let given_up =
-                    stage.compare_exchange(WAITING, GIVEN_UP, Ordering::AcqRel, Ordering::Acquire);
-                if given_up.is_err() {
+                if !ends_waiting(&stage, GIVEN_UP) {
                     return Err(CallError::Unknown("the deadline passed".into()));
                 }
                 // The call was never sent and never will be.
                 cancel.number = None;
-                Err(CallError::NotSent(
-                    "the deadline passed before the member was reached".into(),
+                Err(not_sent(
+                    "the deadline passed before the member was reached",
                 ))
             }
         }
@@ -316,15 +317,8 @@ struct Talk {
 
 impl Talk {
     fn send(&mut self, call: Call) {
-        if call.answer.is_closed() {
-            return;
-        }
-        // From here on the peer may see the call.
-        if call
-            .stage
-            .compare_exchange(WAITING, SENT, Ordering::AcqRel, Ordering::Acquire)
-            .is_err()
-        {
+        // Once the call counts as sent, the peer may see it.
+        if call.answer.is_closed() || !ends_waiting(&call.stage, SENT) {
             return;
         }
         let writer = &mut self.conn.writer;

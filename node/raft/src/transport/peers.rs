@@ -32,7 +32,7 @@ pub enum PeerEvent {
     LogLost { index: u64 },
 }
 
-/// What the links to all members share.
+/// The data that the links to all members share.
 pub(super) struct Local {
     pub me: Me,
     pub tls: Arc<TlsStore>,
@@ -86,7 +86,7 @@ impl Beats {
     }
 }
 
-/// What a member reported with its last answer to a heartbeat.
+/// The report in a member's last answer to a heartbeat.
 #[derive(Debug, Clone)]
 pub struct Heard {
     pub at: Instant,

@@ -18,7 +18,6 @@ use super::peers::{PeerEvent, Peers};
 use super::server::{Forwarded, RaftDoor};
 use super::wire::{
     ForwardHead, Heartbeat, HeartbeatAnswer, TransferAnswer, TransferAsk, VoteAnswer, VoteAsk,
-    log_id_in,
 };
 use limits::{CONTROL_CALLS_MAX, FORWARDS_MAX};
 
@@ -50,8 +49,8 @@ async fn control<R: RaftDoor>(
             peers.note_beat(from, beat.vote.term);
             let request = AppendEntriesRequest {
                 vote: beat.vote.into(),
-                prev_log_id: log_id_in(beat.prev),
-                leader_commit: log_id_in(beat.leader_commit),
+                prev_log_id: beat.prev.map(Into::into),
+                leader_commit: beat.leader_commit.map(Into::into),
                 entries: Vec::new(),
             };
             let prev = request.prev_log_id;
@@ -80,7 +79,7 @@ async fn control<R: RaftDoor>(
         Tag::TransferLeader => {
             let ask: TransferAsk = decode_whole(tag, body)?;
             let answer = raft.transfer_leader(ask.into()).await?;
-            encoded(tag, &TransferAnswer::from(&answer))
+            encoded(tag, &TransferAnswer::from(answer))
         }
         other => Err(FrameError::Unexpected(other)),
     }
@@ -112,6 +111,7 @@ pub(super) async fn serve_forward<F: Forwarded>(
 /// minute.
 const DEADLINE_MS_MAX: u64 = 3_600_000;
 
+#[derive(Default)]
 struct Running {
     /// The calls under way. Each task ends with the number of its call, and the answer.
     tasks: JoinSet<(u64, Result<Bytes, FrameError>)>,
@@ -130,10 +130,7 @@ async fn serve<W>(
 where
     W: Future<Output = Result<Bytes, FrameError>> + Send + 'static,
 {
-    let mut running = Running {
-        tasks: JoinSet::new(),
-        by_number: HashMap::new(),
-    };
+    let mut running = Running::default();
     let mut silent_at = Instant::now() + idle;
     loop {
         tokio::select! {

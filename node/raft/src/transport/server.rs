@@ -22,7 +22,7 @@ use super::handshake::{self, Caller};
 use super::inbox::{SnapshotSink, Turn};
 use super::peers::Peers;
 use super::snapshot::{self, SnapshotMeta};
-use super::wire::{Facts, Lane, Refuse, RefuseCause};
+use super::wire::{Facts, Lane, RefuseCause};
 use super::{Conn, lock, prepare, serve_append, serve_calls};
 use limits::{PEER_CONNECTIONS_MAX, PEER_HANDSHAKES_MAX};
 use storage::types::{TypeConfig, Vote};
@@ -42,7 +42,7 @@ pub trait RaftDoor: Send + Sync + 'static {
 
     fn facts(&self) -> Facts;
     fn sink(&self) -> &Arc<Self::Sink>;
-    /// Returns whether the log has room for entries of so many bytes.
+    /// Returns whether the log has room for entries of this size.
     fn has_room(&self, bytes: usize) -> bool;
     fn append(
         &self,
@@ -166,10 +166,7 @@ impl<R: RaftDoor, F: Forwarded> Shared<R, F> {
         let mut conn = Conn::new(stream.into());
         if full {
             let reason = format!("{PEER_CONNECTIONS_MAX} connections are open");
-            let refuse = Refuse {
-                cause: RefuseCause::Busy,
-                reason,
-            };
+            let refuse = handshake::refuse(RefuseCause::Busy, reason);
             conn.writer.send(Tag::Refuse, &refuse).await?;
             return Err(handshake::HandshakeError::RefusedPeer(refuse));
         }
@@ -200,10 +197,8 @@ impl<R: RaftDoor, F: Forwarded> Shared<R, F> {
         drop(conn);
         self.live.leave(key, &mine);
         if is_closed && caller.lane == Lane::Control {
-            self.server
-                .peers
-                .probe(caller.member_id, &caller.name)
-                .await;
+            let peers = &self.server.peers;
+            peers.probe(caller.member_id, &caller.name).await;
         }
     }
 

@@ -11,11 +11,11 @@ use tokio::time::timeout;
 
 use super::Conn;
 use super::dial::{DialError, Link};
-use super::frame::{Frame, FrameError, Tag, decode, decode_whole, encode};
+use super::frame::{Frame, FrameError, Tag, decode, encode};
 use super::inbox::{Arriving, SnapshotSink, Turn};
 use super::peers::Peers;
 use super::server::RaftDoor;
-use super::wire::{self, Lane, SnapshotAt, SnapshotBegin, SnapshotDone, SnapshotFailed};
+use super::wire::{Lane, SnapshotAt, SnapshotBegin, SnapshotDone, SnapshotFailed};
 use limits::SNAPSHOT_CHUNK_BYTES;
 use storage::background::blocking;
 use storage::types::{StoredMembership, TypeConfig, Vote};
@@ -64,9 +64,9 @@ pub(crate) async fn send<S: SnapshotSource>(
     let conn = &mut link.dial(Lane::Snapshot).await?;
     let bytes = source.bytes();
     let begin = SnapshotBegin {
-        vote: vote.into(),
-        last: wire::log_id_out(meta.last_log_id.as_ref()),
-        membership_log_id: wire::log_id_out(meta.last_membership.log_id().as_ref()),
+        vote: (*vote).into(),
+        last: meta.last_log_id.map(Into::into),
+        membership_log_id: meta.last_membership.log_id().map(Into::into),
         membership: meta.last_membership.membership().into(),
         id: source.id(),
         bytes,
@@ -98,7 +98,7 @@ pub(crate) async fn send<S: SnapshotSource>(
         match frame.tag {
             Tag::SnapshotBusy => {}
             Tag::SnapshotDone => {
-                let done: SnapshotDone = decode_whole(frame.tag, frame.body)?;
+                let done: SnapshotDone = frame.decode()?;
                 return Ok(done.vote.into());
             }
             _ => return Err(unexpected(frame)),
@@ -120,19 +120,17 @@ fn position(frame: Frame, offset_max: u64) -> Result<u64, SendError> {
     if frame.tag != Tag::SnapshotAt {
         return Err(unexpected(frame));
     }
-    let at: SnapshotAt = decode_whole(frame.tag, frame.body)?;
-    if at.offset > offset_max {
-        return Err(SendError::Refused(format!(
-            "it claims to hold {} of {offset_max} bytes",
-            at.offset
-        )));
+    let SnapshotAt { offset } = frame.decode()?;
+    if offset > offset_max {
+        let reason = format!("it claims to hold {offset} of {offset_max} bytes");
+        return Err(SendError::Refused(reason));
     }
-    Ok(at.offset)
+    Ok(offset)
 }
 
 fn unexpected(frame: Frame) -> SendError {
     match frame.tag {
-        Tag::SnapshotFailed => match decode_whole::<SnapshotFailed>(frame.tag, frame.body) {
+        Tag::SnapshotFailed => match frame.decode::<SnapshotFailed>() {
             Ok(failed) => SendError::Refused(failed.reason),
             Err(error) => error.into(),
         },
@@ -157,10 +155,10 @@ pub(super) async fn receive<R: RaftDoor>(
             Tag::SnapshotChunk | Tag::SnapshotEnd => continue,
             other => return Err(FrameError::Unexpected(other)),
         }
-        let begin: SnapshotBegin = decode_whole(frame.tag, frame.body)?;
+        let begin: SnapshotBegin = frame.decode()?;
         match take_one(conn, raft, peers, turn, begin).await {
             Ok(vote) => {
-                let vote = (&vote).into();
+                let vote = vote.into();
                 conn.writer
                     .push(Tag::SnapshotDone, &SnapshotDone { vote })?
             }
@@ -199,12 +197,10 @@ async fn take_one<R: RaftDoor>(
     begin: SnapshotBegin,
 ) -> Result<Vote, NotTaken> {
     let membership = begin.membership.try_into().map_err(here)?;
+    let membership_log_id = begin.membership_log_id.map(Into::into);
     let meta = SnapshotMeta {
-        last_log_id: wire::log_id_in(begin.last),
-        last_membership: StoredMembership::new(
-            wire::log_id_in(begin.membership_log_id),
-            membership,
-        ),
+        last_log_id: begin.last.map(Into::into),
+        last_membership: StoredMembership::new(membership_log_id, membership),
     };
     let arriving = Arriving::begin(raft.sink(), turn, begin.id, begin.bytes)
         .await
@@ -227,10 +223,10 @@ async fn take_chunks<K: SnapshotSink>(
     mut arriving: Arriving<K>,
 ) -> Result<Arriving<K>, NotTaken> {
     loop {
-        let at = SnapshotAt {
-            offset: arriving.received(),
-        };
-        conn.writer.send(Tag::SnapshotAt, &at).await?;
+        let offset = arriving.received();
+        conn.writer
+            .send(Tag::SnapshotAt, &SnapshotAt { offset })
+            .await?;
         let mut frame = next_in_time(conn).await?.ok_or(FrameError::Half)?;
         match frame.tag {
             Tag::SnapshotEnd => return Ok(arriving),

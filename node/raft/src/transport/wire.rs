@@ -6,9 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use openraft::raft::{TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse};
-use openraft::vote::RaftLeaderId;
-use openraft::vote::leader_id_std::LeaderId;
+use openraft::raft::TransferLeaderError::{LogNotFlushed, VoteChanged};
+use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse};
 use serde::{Deserialize, Serialize};
 
 use storage::types::{self, MemberName, TypeConfig};
@@ -86,9 +85,9 @@ pub struct Vote {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Membership {
     /// One voter set, or the outgoing and the incoming one of a joint configuration.
-    pub configs: Vec<Vec<u64>>,
+    pub configs: Vec<BTreeSet<u64>>,
     /// The ids and names of all voters and learners.
-    pub members: Vec<(u64, String)>,
+    pub members: BTreeMap<u64, String>,
 }
 
 /// The header of an append frame. The entries follow it.
@@ -147,7 +146,7 @@ pub struct HeartbeatAnswer {
     pub facts: Facts,
 }
 
-/// What a member tells its leader about itself.
+/// A member's report about itself to its leader.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Facts {
     pub ready: bool,
@@ -226,13 +225,8 @@ pub struct SnapshotFailed {
     pub reason: String,
 }
 
-/// A well-formed message with a membership that cannot exist.
-#[derive(Debug, thiserror::Error)]
-#[error("impossible membership: {0}")]
-pub struct Impossible(String);
-
-impl From<&types::LogId> for LogId {
-    fn from(id: &types::LogId) -> LogId {
+impl From<types::LogId> for LogId {
+    fn from(id: types::LogId) -> LogId {
         LogId {
             term: id.leader_id.term,
             index: id.index,
@@ -242,23 +236,12 @@ impl From<&types::LogId> for LogId {
 
 impl From<LogId> for types::LogId {
     fn from(id: LogId) -> types::LogId {
-        types::LogId {
-            leader_id: LeaderId::new(id.term, 0).to_committed(),
-            index: id.index,
-        }
+        storage::codec::log_id(id.term, id.index)
     }
 }
 
-pub fn log_id_out(id: Option<&types::LogId>) -> Option<LogId> {
-    id.map(LogId::from)
-}
-
-pub fn log_id_in(id: Option<LogId>) -> Option<types::LogId> {
-    id.map(types::LogId::from)
-}
-
-impl From<&types::Vote> for Vote {
-    fn from(vote: &types::Vote) -> Vote {
+impl From<types::Vote> for Vote {
+    fn from(vote: types::Vote) -> Vote {
         Vote {
             term: vote.leader_id.term,
             voted_for: vote.leader_id.voted_for,
@@ -269,55 +252,38 @@ impl From<&types::Vote> for Vote {
 
 impl From<Vote> for types::Vote {
     fn from(vote: Vote) -> types::Vote {
-        types::Vote {
-            leader_id: LeaderId {
-                term: vote.term,
-                voted_for: vote.voted_for,
-            },
-            committed: vote.committed,
+        match vote.committed {
+            true => types::Vote::new_committed(vote.term, vote.voted_for),
+            false => types::Vote::new(vote.term, vote.voted_for),
         }
     }
 }
 
 impl From<&types::Membership> for Membership {
     fn from(membership: &types::Membership) -> Membership {
+        let members = membership.nodes().map(|(id, name)| (*id, name.0.clone()));
         Membership {
-            configs: membership
-                .get_joint_config()
-                .iter()
-                .map(|set| set.iter().copied().collect())
-                .collect(),
-            members: membership
-                .nodes()
-                .map(|(id, name)| (*id, name.0.clone()))
-                .collect(),
+            configs: membership.get_joint_config().clone(),
+            members: members.collect(),
         }
     }
 }
 
 impl TryFrom<Membership> for types::Membership {
-    type Error = Impossible;
+    type Error = String;
 
-    fn try_from(membership: Membership) -> Result<types::Membership, Impossible> {
-        let configs: Vec<BTreeSet<u64>> = membership
-            .configs
-            .into_iter()
-            .map(BTreeSet::from_iter)
-            .collect();
-        let members: BTreeMap<u64, MemberName> = membership
-            .members
-            .into_iter()
-            .map(|(id, name)| (id, MemberName(name)))
-            .collect();
-        types::Membership::new(configs, members).map_err(|e| Impossible(e.to_string()))
+    fn try_from(Membership { configs, members }: Membership) -> Result<types::Membership, String> {
+        let members = members.into_iter().map(|(id, name)| (id, MemberName(name)));
+        types::Membership::new(configs, BTreeMap::from_iter(members))
+            .map_err(|error| format!("impossible membership: {error}"))
     }
 }
 
 impl From<&VoteRequest<TypeConfig>> for VoteAsk {
     fn from(ask: &VoteRequest<TypeConfig>) -> VoteAsk {
         VoteAsk {
-            vote: (&ask.vote).into(),
-            last: log_id_out(ask.last_log_id.as_ref()),
+            vote: ask.vote.into(),
+            last: ask.last_log_id.map(Into::into),
             leadership_transfer: ask.leadership_transfer,
         }
     }
@@ -327,7 +293,7 @@ impl From<VoteAsk> for VoteRequest<TypeConfig> {
     fn from(ask: VoteAsk) -> VoteRequest<TypeConfig> {
         VoteRequest {
             vote: ask.vote.into(),
-            last_log_id: log_id_in(ask.last),
+            last_log_id: ask.last.map(Into::into),
             leadership_transfer: ask.leadership_transfer,
         }
     }
@@ -336,9 +302,9 @@ impl From<VoteAsk> for VoteRequest<TypeConfig> {
 impl From<&VoteResponse<TypeConfig>> for VoteAnswer {
     fn from(answer: &VoteResponse<TypeConfig>) -> VoteAnswer {
         VoteAnswer {
-            vote: (&answer.vote).into(),
+            vote: answer.vote.into(),
             granted: answer.vote_granted,
-            last: log_id_out(answer.last_log_id.as_ref()),
+            last: answer.last_log_id.map(Into::into),
         }
     }
 }
@@ -348,7 +314,7 @@ impl From<VoteAnswer> for VoteResponse<TypeConfig> {
         VoteResponse {
             vote: answer.vote.into(),
             vote_granted: answer.granted,
-            last_log_id: log_id_in(answer.last),
+            last_log_id: answer.last.map(Into::into),
         }
     }
 }
@@ -356,55 +322,47 @@ impl From<VoteAnswer> for VoteResponse<TypeConfig> {
 impl From<&TransferLeaderRequest<TypeConfig>> for TransferAsk {
     fn from(ask: &TransferLeaderRequest<TypeConfig>) -> TransferAsk {
         TransferAsk {
-            from_leader: ask.from_leader().into(),
+            from_leader: (*ask.from_leader()).into(),
             to: *ask.to_node_id(),
-            last: log_id_out(ask.last_log_id()),
+            last: ask.last_log_id().copied().map(Into::into),
         }
     }
 }
 
 impl From<TransferAsk> for TransferLeaderRequest<TypeConfig> {
     fn from(ask: TransferAsk) -> TransferLeaderRequest<TypeConfig> {
-        TransferLeaderRequest::new(ask.from_leader.into(), ask.to, log_id_in(ask.last))
+        TransferLeaderRequest::new(ask.from_leader.into(), ask.to, ask.last.map(Into::into))
     }
 }
 
-impl From<&Result<(), TransferLeaderError<TypeConfig>>> for TransferAnswer {
-    fn from(answer: &Result<(), TransferLeaderError<TypeConfig>>) -> TransferAnswer {
+impl From<TransferLeaderResponse<TypeConfig>> for TransferAnswer {
+    fn from(answer: TransferLeaderResponse<TypeConfig>) -> TransferAnswer {
         match answer {
             Ok(()) => TransferAnswer::Accepted,
-            Err(TransferLeaderError::VoteChanged { expected, actual }) => {
-                TransferAnswer::VoteChanged {
-                    expected: expected.into(),
-                    actual: actual.into(),
-                }
-            }
-            Err(TransferLeaderError::LogNotFlushed { expected, actual }) => {
-                TransferAnswer::LogNotFlushed {
-                    expected: log_id_out(expected.as_ref()),
-                    actual: log_id_out(actual.as_ref()),
-                }
-            }
+            Err(VoteChanged { expected, actual }) => TransferAnswer::VoteChanged {
+                expected: expected.into(),
+                actual: actual.into(),
+            },
+            Err(LogNotFlushed { expected, actual }) => TransferAnswer::LogNotFlushed {
+                expected: expected.map(Into::into),
+                actual: actual.map(Into::into),
+            },
         }
     }
 }
 
-impl From<TransferAnswer> for Result<(), TransferLeaderError<TypeConfig>> {
-    fn from(answer: TransferAnswer) -> Result<(), TransferLeaderError<TypeConfig>> {
+impl From<TransferAnswer> for TransferLeaderResponse<TypeConfig> {
+    fn from(answer: TransferAnswer) -> TransferLeaderResponse<TypeConfig> {
         match answer {
             TransferAnswer::Accepted => Ok(()),
-            TransferAnswer::VoteChanged { expected, actual } => {
-                Err(TransferLeaderError::VoteChanged {
-                    expected: expected.into(),
-                    actual: actual.into(),
-                })
-            }
-            TransferAnswer::LogNotFlushed { expected, actual } => {
-                Err(TransferLeaderError::LogNotFlushed {
-                    expected: log_id_in(expected),
-                    actual: log_id_in(actual),
-                })
-            }
+            TransferAnswer::VoteChanged { expected, actual } => Err(VoteChanged {
+                expected: expected.into(),
+                actual: actual.into(),
+            }),
+            TransferAnswer::LogNotFlushed { expected, actual } => Err(LogNotFlushed {
+                expected: expected.map(Into::into),
+                actual: actual.map(Into::into),
+            }),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What is left of the log's budget, and the turns of those who fill it.
+//! The free part of the log's budget, and the turns of the commands that fill it.
 //!
 //! Only a snapshot frees the log. While one is awaited, creates share what is left: the snapshot job says how many
 //! bytes a second may come. Creates get slower the longer the snapshot takes, and never stop. The last part of the
@@ -19,7 +19,7 @@ use limits::LOG_CREATES_PERCENT_MAX;
 
 /// A turn that is this near has come, because timers are no finer than a millisecond.
 const NEAR: Duration = Duration::from_millis(10);
-/// How often the first in the line looks whether the pace has changed.
+/// How often the first in the line checks whether the pace has changed.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 const UNLIMITED: u64 = u64::MAX;
 /// Room for frames without entries that come between: votes, purges and commits.
@@ -61,10 +61,12 @@ impl Budget {
         usable / 100 * LOG_CREATES_PERCENT_MAX
     }
 
-    /// Returns whether entries of so many bytes fit behind all that wait for the disk. Without room for an entry, the
+    /// Returns whether entries of this size fit behind those that wait for the disk. Without room for an entry, the
     /// log's writer ends the process.
     pub fn has_room(&self, bytes: usize) -> bool {
-        let (used, waiting) = self.shared.lock().taken_bytes(self.geometry);
+        let log = self.shared.lock();
+        let (used, waiting) = (log.head.used_bytes(self.geometry), log.waiting_bytes);
+        drop(log);
         let next = most_on_disk(waiting + bytes) + OTHER_FRAMES_BYTES;
         used + next <= self.geometry.usable_bytes()
     }
@@ -81,7 +83,7 @@ impl Budget {
         (pace != UNLIMITED).then_some(pace)
     }
 
-    /// Returns whether so many bytes may go into the log at once. If not, `turn` says when.
+    /// Returns whether `bytes` may go into the log at once. If not, `turn` says when.
     pub fn is_turn(&self, bytes: usize) -> bool {
         if self.pace().is_none() {
             return true;
@@ -97,7 +99,7 @@ impl Budget {
         has_come
     }
 
-    /// Returns once so many bytes may go into the log. Turns come in the order of the calls.
+    /// Returns once `bytes` may go into the log. Turns come in the order of the calls.
     pub async fn turn(&self, bytes: usize) {
         let mut owed = self.line.lock().await;
         while let Some(wait) = owed.wait(self.pace(), Instant::now()) {
@@ -132,7 +134,7 @@ impl Owed {
     }
 }
 
-/// Returns the space that entries of so many bytes take at most. An entry that does not fit into the rest of a segment
+/// Returns the space that entries of this size take at most. An entry that does not fit into the rest of a segment
 /// leaves that empty.
 fn most_on_disk(bytes: usize) -> u64 {
     2 * (sectors_for(HEADER_BYTES + bytes) * SECTOR_BYTES) as u64

@@ -12,7 +12,7 @@ use bytes::{Buf, BufMut, Bytes};
 
 use super::sector::{FrameCursor, SECTOR_BYTES, Sector, classify, frame_checksum, sectors_for};
 use crate::codec::{
-    CodecError, ENTRY_HEAD_BYTES, EntryHead, get_log_id, get_vote, put_log_id, put_vote,
+    CodecError, ENTRY_HEAD_BYTES, EntryHead, get_log_id, get_vote, need, put_log_id, put_vote,
 };
 use crate::types::{Entry, LogId, Vote};
 
@@ -41,11 +41,7 @@ impl Header {
         let mut bytes = [0; HEADER_BYTES];
         let mut out = &mut bytes[..];
         out.put_u8(LAYOUT);
-        out.put_u8(if self.truncate.is_some() {
-            FLAG_TRUNCATE
-        } else {
-            0
-        });
+        out.put_u8(self.truncate.map_or(0, |_| FLAG_TRUNCATE));
         out.put_u32_le(self.body_bytes);
         out.put_u32_le(self.entries);
         out.put_u32_le(self.previous_checksum);
@@ -59,17 +55,10 @@ impl Header {
     }
 
     pub fn decode(mut from: &[u8]) -> Result<Header, CodecError> {
-        if from.len() < HEADER_BYTES {
-            return Err(CodecError::Short {
-                what: "frame header",
-            });
-        }
+        need(&from, HEADER_BYTES, "frame header")?;
         let (layout, flags) = (from.get_u8(), from.get_u8());
         if layout != LAYOUT || flags > FLAG_TRUNCATE {
-            return Err(CodecError::Unknown {
-                what: "frame header",
-                tag: layout,
-            });
+            return Err(CodecError::Unknown("frame header", layout));
         }
         let from = &mut from;
         Ok(Header {
@@ -81,10 +70,7 @@ impl Header {
             vote: get_vote(from)?,
             committed: get_log_id(from)?,
             purged: get_log_id(from)?,
-            truncate: {
-                let to = get_log_id(from)?;
-                (flags & FLAG_TRUNCATE != 0).then_some(to)
-            },
+            truncate: Some(get_log_id(from)?).filter(|_| flags & FLAG_TRUNCATE != 0),
         })
     }
 
@@ -98,7 +84,7 @@ impl Header {
     }
 }
 
-/// What was found at the position where a frame should begin.
+/// The content of the sectors at which a frame should begin.
 #[derive(Debug)]
 pub enum Found {
     /// All sectors are good. The caller still has to check that the frame follows the previous one.
@@ -159,37 +145,21 @@ pub fn check(sectors: &[u8], salt: u32, generation: u32, sequence: u64) -> Found
     }
 }
 
-struct Heads<'a> {
-    cursor: FrameCursor<'a>,
-    left: usize,
-}
-
 /// Iterates over the heads of a frame's entries.
 pub fn heads<'a>(
     header: &Header,
     sectors: &'a [u8],
 ) -> impl Iterator<Item = Result<EntryHead, CodecError>> + 'a {
-    Heads {
-        cursor: FrameCursor::new(sectors, HEADER_BYTES),
-        left: header.entries as usize,
-    }
-}
-
-impl Iterator for Heads<'_> {
-    type Item = Result<EntryHead, CodecError>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        self.left = self.left.checked_sub(1)?;
-        let head = read_head(&mut self.cursor);
-        if let Ok(head) = &head {
-            self.cursor.skip(head.body_bytes);
-        }
-        Some(head)
-    }
+    let mut cursor = FrameCursor::new(sectors, HEADER_BYTES);
+    (0..header.entries).map(move |_| {
+        let head = read_head(&mut cursor)?;
+        cursor.skip(head.body_bytes);
+        Ok(head)
+    })
 }
 
 fn read_head(cursor: &mut FrameCursor<'_>) -> Result<EntryHead, CodecError> {
-    let short = CodecError::Short { what: "frame" };
+    let short = CodecError::Short("frame");
     if cursor.left() < ENTRY_HEAD_BYTES {
         return Err(short);
     }
@@ -197,10 +167,9 @@ fn read_head(cursor: &mut FrameCursor<'_>) -> Result<EntryHead, CodecError> {
     cursor.read(&mut bytes);
     let head = EntryHead::decode(&bytes[..])?;
     if cursor.left() < head.body_bytes {
-        Err(short)
-    } else {
-        Ok(head)
+        return Err(short);
     }
+    Ok(head)
 }
 
 /// Adds the entries of a checked frame whose index is in `range`, until `bytes_left` is used up. An empty

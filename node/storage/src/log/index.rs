@@ -99,18 +99,10 @@ impl Index {
     }
 
     pub fn truncate(&mut self, next_index: u64) {
-        while self
-            .anchors
-            .back()
-            .is_some_and(|anchor| anchor.first_index >= next_index)
-        {
-            self.anchors.pop_back();
-        }
+        let is_cut = |anchor: &mut Anchor| anchor.first_index >= next_index;
+        while self.anchors.pop_back_if(is_cut).is_some() {}
         for segment in &mut self.segments {
-            segment.last_index = segment.last_index.and_then(|last| {
-                last.min(next_index)
-                    .checked_sub(u64::from(last >= next_index))
-            });
+            segment.last_index = segment.last_index.min(next_index.checked_sub(1));
         }
         self.anchor_next = true;
     }
@@ -119,18 +111,11 @@ impl Index {
     /// needed.
     pub fn purge(&mut self, purged: Option<LogId>) -> u32 {
         if let Some(purged) = purged {
-            while self
-                .anchors
-                .get(1)
-                .is_some_and(|second| second.first_index <= purged.index + 1)
-            {
-                self.anchors.pop_front();
-            }
-            while self.segments.len() > 1
-                && self.segments[0]
-                    .last_index
-                    .is_none_or(|last| last <= purged.index)
-            {
+            // The last anchor at or before the first entry stays.
+            let needless = self.anchors_up_to(purged.index + 1).saturating_sub(1);
+            self.anchors.drain(..needless);
+            let is_purged = |segment: &SegmentInUse| segment.last_index <= Some(purged.index);
+            while self.segments.len() > 1 && is_purged(&self.segments[0]) {
                 self.segments.pop_front();
             }
         }
@@ -156,9 +141,7 @@ impl Index {
     /// Returns a frame at or before the one with this entry, at most one stretch too early. Returns `None`
     /// while the files hold no entries.
     pub fn place_of(&self, index: u64) -> Option<Place> {
-        let after = self
-            .anchors
-            .partition_point(|anchor| anchor.first_index <= index);
+        let after = self.anchors_up_to(index);
         let anchor = self.anchors.get(after.saturating_sub(1))?;
         Some(anchor.place)
     }
@@ -172,16 +155,16 @@ impl Index {
 
     /// Returns the anchor from which to read an entry, and the index at which that anchor's stretch ends.
     pub fn find(&self, index: u64, next_index: u64) -> Option<(Anchor, u64)> {
-        let after = self
-            .anchors
-            .partition_point(|anchor| anchor.first_index <= index);
+        let after = self.anchors_up_to(index);
         let anchor = self.anchors.get(after.checked_sub(1)?)?;
-        Some((
-            *anchor,
-            self.anchors
-                .get(after)
-                .map_or(next_index, |next| next.first_index),
-        ))
+        let next = self.anchors.get(after);
+        Some((*anchor, next.map_or(next_index, |next| next.first_index)))
+    }
+
+    /// Counts the anchors whose stretch begins at or before this entry.
+    fn anchors_up_to(&self, index: u64) -> usize {
+        self.anchors
+            .partition_point(|anchor| anchor.first_index <= index)
     }
 }
 

@@ -56,7 +56,7 @@ impl Geometry {
 
     /// Returns the size of the largest entry.
     pub fn entry_bytes_max(&self) -> usize {
-        writer::entry_bytes_max(self.sectors()).min(ENTRY_BYTES_MAX)
+        writer::room_bytes(self.sectors()).min(ENTRY_BYTES_MAX)
     }
 
     /// The bytes that entries may fill. The last free segment is kept for votes and purges.
@@ -88,19 +88,27 @@ pub enum LogError {
 }
 
 impl LogError {
-    pub fn damage(reason: impl Into<String>) -> LogError {
-        LogError::Damage(reason.into())
+    pub fn damage(reason: impl ToString) -> LogError {
+        LogError::Damage(reason.to_string())
     }
 
-    /// Classifies a failed read. Data that the disk cannot return is damage; any other error may be
+    /// Classifies a failed read of `what`. Data that the disk cannot return is damage; any other error may be
     /// temporary.
-    pub fn of_read(error: io::Error) -> LogError {
+    pub fn of_read(what: &str, error: io::Error) -> LogError {
         match is_damage(&error) {
-            true => LogError::Damage(format!("it cannot be read: {error}")),
+            true => LogError::Damage(format!("{what} cannot be read: {error}")),
             false => LogError::Io(error),
         }
     }
 }
+
+/// Returns from the function with `LogError::Damage`. The arguments are those of `format!`.
+macro_rules! bail_damage {
+    ($($reason:tt)+) => {
+        return Err($crate::log::LogError::Damage(format!($($reason)+)))
+    };
+}
+pub(crate) use bail_damage;
 
 /// Called once, when the log, the vote or the identity could not be written. In production it ends the
 /// process (I6); tests only record the call.

@@ -10,11 +10,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::{Notify, oneshot};
 
-use super::index::{Anchor, Index, LogRange, Place};
-use super::recovery::Head;
+use super::index::{Index, LogRange, Place};
+use super::recovery::{Head, Recovered};
 use super::{Geometry, LogError};
 use crate::codec::{ENTRY_HEAD_BYTES, entry_parts};
 use crate::types::{Entry, LogId, TypeConfig, Vote};
+
+const NO_PANIC: &str = "nothing panics while it holds the log's state";
 
 type Flushed = openraft::storage::IOFlushed<TypeConfig>;
 pub type Done = oneshot::Sender<io::Result<()>>;
@@ -76,15 +78,15 @@ impl Batch {
             && self.purge.is_none()
     }
 
-    /// Fails all callers that wait for this frame.
-    pub fn fail(&mut self, reason: &str) {
-        let error = || io::Error::other(reason.to_owned());
-        self.flushed
-            .drain(..)
-            .for_each(|flushed| flushed.io_completed(Err(error())));
-        self.done
-            .drain(..)
-            .for_each(|done| drop(done.send(Err(error()))));
+    /// Answers all callers that wait for this frame.
+    pub fn answer(&mut self, outcome: impl Fn() -> io::Result<()>) {
+        for flushed in self.flushed.drain(..) {
+            flushed.io_completed(outcome());
+        }
+        for done in self.done.drain(..) {
+            // The send fails if the caller stopped waiting.
+            drop(done.send(outcome()));
+        }
     }
 
     /// Takes as many items from the queue as fit in one frame, in order.
@@ -142,7 +144,8 @@ pub struct State {
     ring: VecDeque<Entry>,
     ring_bytes: usize,
     queue: VecDeque<Item>,
-    waiting_bytes: usize,
+    /// Bytes of the entries that wait for the disk.
+    pub waiting_bytes: usize,
     index: Index,
     pub head: Head,
     phase: Phase,
@@ -151,7 +154,7 @@ pub struct State {
 /// Where the requested entries are: first in the files, then in memory.
 pub struct ReadPlan {
     pub start: u64,
-    pub stretches: Vec<(Anchor, Range<u64>)>,
+    pub stretches: Vec<(Place, Range<u64>)>,
     pub recent: Vec<Entry>,
 }
 
@@ -172,23 +175,18 @@ fn ring_entry_bytes(entry: &Entry) -> usize {
 }
 
 impl Shared {
-    pub fn new(
-        (head, range, index): (Head, LogRange, Index),
-        (vote, committed): (Option<Vote>, Option<LogId>),
-        ring_bytes_max: usize,
-        quiet: Duration,
-    ) -> Shared {
+    pub fn new<D>(log: Recovered<D>, ring_bytes_max: usize, quiet: Duration) -> Shared {
         let state = State {
-            range,
-            vote,
-            committed,
-            committed_written: committed,
+            range: log.range,
+            vote: log.vote,
+            committed: log.committed,
+            committed_written: log.committed,
             ring: VecDeque::new(),
             ring_bytes: 0,
             queue: VecDeque::new(),
             waiting_bytes: 0,
-            index,
-            head,
+            index: log.index,
+            head: log.head,
             phase: Phase::Open,
         };
         Shared {
@@ -201,9 +199,7 @@ impl Shared {
     }
 
     pub fn lock(&self) -> MutexGuard<'_, State> {
-        self.state
-            .lock()
-            .expect("nothing panics while it holds the log's state")
+        self.state.lock().expect(NO_PANIC)
     }
 
     /// Queues entries. Gives them back if too many bytes already wait for the disk.
@@ -264,22 +260,12 @@ impl Shared {
         mut is_carried: bool,
     ) -> Option<Batch> {
         let mut state = self.lock();
-        loop {
-            if !state.queue.is_empty() {
-                break;
-            }
+        while state.queue.is_empty() {
             is_carried = is_carried && state.committed == state.committed_written;
             match state.phase {
-                Phase::Open if is_carried => {
-                    state = self
-                        .work
-                        .wait(state)
-                        .expect("nothing panics while it holds the log's state");
-                }
+                Phase::Open if is_carried => state = self.work.wait(state).expect(NO_PANIC),
                 Phase::Open => {
-                    let waited = self.work.wait_timeout(state, self.quiet);
-                    let (next, waited) =
-                        waited.expect("nothing panics while it holds the log's state");
+                    let (next, waited) = self.work.wait_timeout(state, self.quiet).expect(NO_PANIC);
                     state = next;
                     if waited.timed_out() && state.queue.is_empty() {
                         break;
@@ -294,10 +280,8 @@ impl Shared {
             _ => None,
         });
         let fits_here = first_entry.is_none_or(|bytes| bytes <= left_bytes);
-        let mut batch = Batch::take(
-            &mut state.queue,
-            if fits_here { left_bytes } else { whole_bytes },
-        );
+        let room_bytes = if fits_here { left_bytes } else { whole_bytes };
+        let mut batch = Batch::take(&mut state.queue, room_bytes);
         batch.committed = state.committed;
         Some(batch)
     }
@@ -313,52 +297,38 @@ impl Shared {
     /// Drops truncated and purged entries from the index. Returns the oldest segment still needed.
     pub fn drop_before(&self, truncated_next: Option<u64>, purged: Option<LogId>) -> u32 {
         let mut state = self.lock();
-        truncated_next
-            .into_iter()
-            .for_each(|next| state.index.truncate(next));
+        if let Some(next) = truncated_next {
+            state.index.truncate(next);
+        }
         state.index.purge(purged)
     }
 
     /// Records that the frame is on the disk: adds it to the index and answers all callers that wait for
     /// it.
-    pub fn flushed(
-        &self,
-        batch: &mut Batch,
-        place: Place,
-        ends: Option<(LogId, LogId)>,
-        head: &Head,
-        vote: Option<Vote>,
-    ) {
+    pub fn flushed(&self, batch: &mut Batch, place: Place, head: &Head, vote: Option<Vote>) {
         let mut guard = self.lock();
         let state = &mut *guard;
-        if let Some((first, last)) = ends {
-            state.index.add_entries(place, first.index, last.index);
+        if let (Some(first), Some(last)) = (batch.entries.first(), batch.entries.last()) {
+            state
+                .index
+                .add_entries(place, first.id.index, last.id.index);
             state.waiting_bytes -= batch.entry_bytes;
+            // Whole ids are compared, because an entry that replaced a truncated one has a higher term and may
+            // not be flushed.
             while state.ring_bytes > self.ring_bytes_max
-                && state.ring.front().is_some_and(|entry| entry.log_id <= last)
+                && let Some(evicted) = state.ring.pop_front_if(|entry| entry.log_id <= last.id)
             {
-                // Whole ids are compared, because an entry that replaced a truncated one has a higher term
-                // and may not be flushed.
-                let evicted = state.ring.pop_front();
-                state.ring_bytes -= evicted.as_ref().map_or(0, ring_entry_bytes);
+                state.ring_bytes -= ring_entry_bytes(&evicted);
             }
         }
         state.head = *head;
         state.vote = vote;
         state.committed_written = batch.committed;
         drop(guard);
-        if ends.is_some() {
+        if !batch.entries.is_empty() {
             self.room.notify_waiters();
         }
-        batch
-            .flushed
-            .drain(..)
-            .for_each(|flushed| flushed.io_completed(Ok(())));
-        // The send fails if the caller stopped waiting.
-        batch
-            .done
-            .drain(..)
-            .for_each(|done| drop(done.send(Ok(()))));
+        batch.answer(|| Ok(()));
     }
 
     /// Makes the log refuse all further calls.
@@ -399,11 +369,6 @@ impl State {
         })
     }
 
-    /// Returns the bytes that the files hold, and those that wait for the disk.
-    pub fn taken_bytes(&self, geometry: Geometry) -> (u64, usize) {
-        (self.head.used_bytes(geometry), self.waiting_bytes)
-    }
-
     /// Returns the first index from which on the files hold at most this many bytes.
     pub fn index_within(&self, bytes: u64, geometry: Geometry) -> u64 {
         let is_within = |place: Place| {
@@ -426,33 +391,17 @@ impl State {
     pub fn truncate(&mut self, to: Option<LogId>) {
         self.range.truncate(to);
         let next = self.range.next();
-        while self
-            .ring
-            .back()
-            .is_some_and(|entry| entry.log_id.index >= next)
-        {
-            let gone = self.ring.pop_back();
-            self.ring_bytes -= gone.as_ref().map_or(0, ring_entry_bytes);
+        while let Some(gone) = self.ring.pop_back_if(|entry| entry.log_id.index >= next) {
+            self.ring_bytes -= ring_entry_bytes(&gone);
         }
     }
 
     pub fn purge(&mut self, to: LogId) {
         self.range.purge(to);
-        while self
-            .ring
-            .front()
-            .is_some_and(|entry| entry.log_id.index <= to.index)
-        {
-            let gone = self.ring.pop_front();
-            self.ring_bytes -= gone.as_ref().map_or(0, ring_entry_bytes);
+        let is_purged = |entry: &mut Entry| entry.log_id.index <= to.index;
+        while let Some(gone) = self.ring.pop_front_if(is_purged) {
+            self.ring_bytes -= ring_entry_bytes(&gone);
         }
-    }
-
-    /// The first index in the ring. The ring also holds all later entries.
-    fn ring_first(&self) -> u64 {
-        self.ring
-            .front()
-            .map_or(self.range.next(), |entry| entry.log_id.index)
     }
 
     /// Plans a read: first stretches of the files, then entries of the ring.
@@ -464,7 +413,9 @@ impl State {
             stretches: Vec::new(),
             recent: Vec::new(),
         };
-        let ring_first = self.ring_first();
+        // The ring holds all entries from its first one on.
+        let oldest = self.ring.front();
+        let ring_first = oldest.map_or(self.range.next(), |entry| entry.log_id.index);
         let mut at = start;
         while at < end.min(ring_first) {
             // All entries before the ring are flushed, so each has an anchor at or before it.
@@ -472,17 +423,13 @@ impl State {
             let (anchor, stretch_end) =
                 found.ok_or_else(|| LogError::damage(format!("entry {at} has no place")))?;
             let stretch_end = stretch_end.min(end);
-            plan.stretches.push((anchor, at..stretch_end));
+            plan.stretches.push((anchor.place, at..stretch_end));
             at = stretch_end;
         }
         let mut bytes_left = bytes_max;
         let skip = at.saturating_sub(ring_first) as usize;
-        for entry in self
-            .ring
-            .iter()
-            .skip(skip)
-            .take(end.saturating_sub(at) as usize)
-        {
+        let count = end.saturating_sub(at) as usize;
+        for entry in self.ring.iter().skip(skip).take(count) {
             let bytes = ring_entry_bytes(entry);
             if !plan.recent.is_empty() && bytes > bytes_left {
                 break;

@@ -2,12 +2,12 @@
 
 use std::ops::Range;
 
-use super::LogError;
 use super::disk::Disk;
 use super::frame::{self, Found};
-use super::index::Anchor;
+use super::index::Place;
 use super::queue::ReadPlan;
 use super::segment::{Segments, Window};
+use super::{LogError, bail_damage};
 use crate::codec::entry_bytes;
 use crate::types::Entry;
 
@@ -21,13 +21,10 @@ pub fn read_plan<D: Disk>(
 ) -> Result<Vec<Entry>, LogError> {
     let mut bytes_left = bytes_max;
     let mut entries: Vec<Entry> = Vec::new();
-    for (anchor, range) in plan.stretches {
+    for (place, range) in plan.stretches {
         let end = range.end;
-        read_stretch(segments, anchor, range, &mut bytes_left, &mut entries)?;
-        if entries
-            .last()
-            .is_none_or(|last| last.log_id.index + 1 < end)
-        {
+        read_stretch(segments, place, range, &mut bytes_left, &mut entries)?;
+        if ends_before(&entries, end) {
             return Ok(entries);
         }
     }
@@ -42,37 +39,34 @@ pub fn read_plan<D: Disk>(
     Ok(entries)
 }
 
-/// Adds the entries in `range` from one anchor's stretch, until `bytes_left` is 0. An empty `into` always
+fn ends_before(entries: &[Entry], end: u64) -> bool {
+    let last = entries.last();
+    last.is_none_or(|last| last.log_id.index + 1 < end)
+}
+
+/// Adds the entries in `range` from the stretch that begins at `place`, until `bytes_left` is 0. An empty `into` always
 /// gets one entry.
 fn read_stretch<D: Disk>(
     segments: &Segments<D>,
-    anchor: Anchor,
+    place: Place,
     range: Range<u64>,
     bytes_left: &mut usize,
     into: &mut Vec<Entry>,
 ) -> Result<(), LogError> {
-    let place = anchor.place;
     let mut window = Window::new(segments, place.generation, READ_BYTES);
     let (mut at, mut sequence) = (place.sector, place.sequence);
-    while (*bytes_left > 0 || into.is_empty())
-        && into
-            .last()
-            .is_none_or(|entry| entry.log_id.index + 1 < range.end)
-    {
+    while (*bytes_left > 0 || into.is_empty()) && ends_before(into, range.end) {
         if at >= segments.geometry().sectors() {
-            return Err(LogError::damage(format!(
-                "entries {range:?} are not in segment {}",
-                place.generation
-            )));
+            bail_damage!("entries {range:?} are not in segment {}", place.generation);
         }
         let count = frame::sectors_at(window.sectors(at, 1)?, segments.salt);
         let sectors = window.sectors(at, count)?;
         match frame::check(sectors, segments.salt, place.generation, sequence) {
             Found::Frame { header, .. } => {
                 frame::take_entries(&header, sectors, range.clone(), bytes_left, into)
-                    .map_err(|e| LogError::damage(e.to_string()))?
+                    .map_err(LogError::damage)?
             }
-            Found::Gap => return Err(LogError::damage(format!("frame {sequence} is gone"))),
+            Found::Gap => bail_damage!("frame {sequence} is gone"),
             Found::Damage(reason) => return Err(LogError::damage(reason)),
         }
         at += count;

@@ -14,7 +14,7 @@ use super::frame::{self, Found, Header};
 use super::index::{Index, LogRange, Place};
 use super::sector::{SECTOR_BYTES, Sector, classify};
 use super::segment::{Segments, Window};
-use super::{Geometry, LogError};
+use super::{Geometry, LogError, bail_damage};
 use crate::step::Step;
 use crate::types::{LogId, Vote};
 
@@ -61,16 +61,6 @@ pub struct Recovered<D> {
     pub torn_frames: u32,
 }
 
-impl<D> std::fmt::Debug for Recovered<D> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(
-            f,
-            "{} frames, {} torn, {:?}, {:?}",
-            self.frames, self.torn_frames, self.range, self.head
-        )
-    }
-}
-
 /// Reads the whole log and cuts a torn frame. Then it syncs the tail, because after a kill the last frames
 /// may be only in the page cache.
 pub fn recover<D: Disk>(
@@ -90,38 +80,17 @@ pub fn recover<D: Disk>(
     }
     walk.check_coverage()?;
     let mark = segments.read_mark()?;
-    if mark > walk.head.sequence {
-        return Err(LogError::damage(format!(
-            "frame {mark} was on the disk before, but the log now ends at frame {}",
-            walk.head.sequence
-        )));
+    let last = walk.log.head.sequence;
+    if mark > last {
+        bail_damage!("frame {mark} was on the disk before, but the log now ends at frame {last}");
     }
     walk.tail(newest)?;
-    if walk.frames == 0 {
-        walk.index.enter_segment(1);
+    if walk.log.frames == 0 {
+        walk.log.index.enter_segment(1);
     }
-    let Walk {
-        head,
-        range,
-        vote,
-        committed,
-        index,
-        frames,
-        torn_frames,
-        ..
-    } = walk;
-    segments.sync(Step::LogTailSync, head.generation)?;
+    segments.sync(Step::LogTailSync, walk.log.head.generation)?;
     segments.sync_directory()?;
-    Ok(Recovered {
-        segments,
-        head,
-        range,
-        vote,
-        committed,
-        index,
-        frames,
-        torn_frames,
-    })
+    Ok(walk.log)
 }
 
 fn newest_generation<D: Disk>(segments: &Segments<D>) -> Result<Option<u32>, LogError> {
@@ -139,11 +108,7 @@ fn newest_generation<D: Disk>(segments: &Segments<D>) -> Result<Option<u32>, Log
             } if generation > 0 && segments.slot_of(generation) == slot => {
                 newest = newest.max(Some(generation));
             }
-            found => {
-                return Err(LogError::damage(format!(
-                    "segment {slot} begins with {found:?}"
-                )));
-            }
+            found => bail_damage!("segment {slot} begins with {found:?}"),
         }
     }
     Ok(newest)
@@ -164,12 +129,8 @@ fn oldest_generation<D: Disk>(segments: &Segments<D>, newest: u32) -> Result<u32
                 break;
             };
             let count = frame::sectors_at(first, segments.salt);
-            match frame::check(
-                window.sectors(at, count)?,
-                segments.salt,
-                generation,
-                sequence,
-            ) {
+            let sectors = window.sectors(at, count)?;
+            match frame::check(sectors, segments.salt, generation, sequence) {
                 Found::Frame { header, .. } => oldest = Some(header.oldest),
                 _ => break,
             }
@@ -177,38 +138,26 @@ fn oldest_generation<D: Disk>(segments: &Segments<D>, newest: u32) -> Result<u32
         }
         match oldest {
             Some(oldest) if (1..=generation).contains(&oldest) => return Ok(oldest),
-            Some(oldest) => {
-                return Err(LogError::damage(format!(
-                    "segment {generation} needs segment {oldest}"
-                )));
-            }
+            Some(oldest) => bail_damage!("segment {generation} needs segment {oldest}"),
             None => {}
         }
     }
-    Err(LogError::damage(format!(
-        "segments {newest} and the one before hold no whole frame"
-    )))
+    bail_damage!("segments {newest} and the one before hold no whole frame")
 }
 
 struct Walk<'a, D> {
     segments: &'a Segments<D>,
     window: Window<'a, D>,
+    /// The generation at which the walk begins.
     oldest: u32,
-    head: Head,
-    range: LogRange,
-    vote: Option<Vote>,
-    committed: Option<LogId>,
-    index: Index,
-    frames: u64,
-    torn_frames: u32,
+    /// The log up to the last frame that was read.
+    log: Recovered<D>,
 }
 
 impl<'a, D: Disk> Walk<'a, D> {
-    fn new(segments: &'a Segments<D>) -> Walk<'a, D> {
-        Walk {
-            segments,
-            window: Window::new(segments, 1, READ_BYTES),
-            oldest: 1,
+    fn new(segments: &'a Arc<Segments<D>>) -> Walk<'a, D> {
+        let log = Recovered {
+            segments: segments.clone(),
             head: Head {
                 generation: 1,
                 sector: 0,
@@ -223,6 +172,12 @@ impl<'a, D: Disk> Walk<'a, D> {
             index: Index::default(),
             frames: 0,
             torn_frames: 0,
+        };
+        Walk {
+            segments,
+            window: Window::new(segments, 1, READ_BYTES),
+            oldest: 1,
+            log,
         }
     }
 
@@ -234,27 +189,23 @@ impl<'a, D: Disk> Walk<'a, D> {
             let first = self.window.sectors(at, 1)?;
             // If older segments were purged, the first frame may have any sequence number.
             let sequence = match classify(first, salt) {
-                Sector::Good { sequence, .. } if self.frames == 0 && self.oldest > 1 => sequence,
-                _ => self.head.sequence + 1,
+                Sector::Good { sequence, .. } if self.log.frames == 0 && self.oldest > 1 => {
+                    sequence
+                }
+                _ => self.log.head.sequence + 1,
             };
             let count = frame::sectors_at(first, salt);
             match frame::check(self.window.sectors(at, count)?, salt, generation, sequence) {
                 Found::Frame { header, checksum } => {
-                    self.frame(
-                        Place {
-                            generation,
-                            sector: at,
-                            sequence,
-                        },
-                        header,
-                        checksum,
-                        count,
-                    )?;
+                    let place = Place {
+                        generation,
+                        sector: at,
+                        sequence,
+                    };
+                    self.frame(place, header, checksum, count)?;
                 }
                 Found::Gap => break,
-                Found::Damage(reason) => {
-                    return Err(LogError::damage(format!("segment {generation}: {reason}")));
-                }
+                Found::Damage(reason) => bail_damage!("segment {generation}: {reason}"),
             }
             at += count;
         }
@@ -262,15 +213,11 @@ impl<'a, D: Disk> Walk<'a, D> {
             return Ok(());
         }
         if at == 0 {
-            return Err(LogError::damage(format!(
-                "segment {generation} holds no frame"
-            )));
+            bail_damage!("segment {generation} holds no frame");
         }
         while at < sectors {
             if classify(self.window.sectors(at, 1)?, salt) != Sector::Zero {
-                return Err(LogError::damage(format!(
-                    "segment {generation} holds data behind its last frame"
-                )));
+                bail_damage!("segment {generation} holds data behind its last frame");
             }
             at += 1;
         }
@@ -284,64 +231,57 @@ impl<'a, D: Disk> Walk<'a, D> {
         checksum: u32,
         count: usize,
     ) -> Result<(), LogError> {
-        let damage = |reason: String| {
-            Err(LogError::damage(format!(
-                "frame {}: {reason}",
-                place.sequence
-            )))
-        };
-        let begins = self.frames == 0;
+        let (log, frame) = (&mut self.log, place.sequence);
+        let begins = log.frames == 0;
         if begins && self.oldest > 1 {
             let first = header.synced_to.map_or(0, |id| id.index + 1);
-            self.range = LogRange {
+            log.range = LogRange {
                 purged: None,
                 last: header.synced_to,
                 first,
             };
-        } else if header.previous_checksum != self.head.checksum {
-            return damage("does not follow the previous frame".into());
+        } else if header.previous_checksum != log.head.checksum {
+            bail_damage!("frame {frame}: does not follow the previous frame");
         }
-        if header.synced_to != self.range.last {
-            return damage(format!(
-                "follows {:?}, not {:?}",
-                header.synced_to, self.range.last
-            ));
+        if header.synced_to != log.range.last {
+            let (follows, last) = (header.synced_to, log.range.last);
+            bail_damage!("frame {frame}: follows {follows:?}, not {last:?}");
         }
-        if !(self.head.oldest..=place.generation).contains(&header.oldest) {
-            return damage(format!("names segment {} as the oldest", header.oldest));
+        if !(log.head.oldest..=place.generation).contains(&header.oldest) {
+            let oldest = header.oldest;
+            bail_damage!("frame {frame}: names segment {oldest} as the oldest");
         }
-        if begins || place.generation != self.head.generation {
-            self.index.enter_segment(place.generation);
+        if begins || place.generation != log.head.generation {
+            log.index.enter_segment(place.generation);
         }
         if let Some(to) = header.truncate {
-            self.range.truncate(to);
-            self.index.truncate(self.range.next());
+            log.range.truncate(to);
+            log.index.truncate(log.range.next());
         }
-        if header.purged < self.range.purged {
-            return damage("its purge point is before the last one".into());
+        if header.purged < log.range.purged {
+            bail_damage!("frame {frame}: its purge point is before the last one");
         }
-        header
-            .purged
-            .into_iter()
-            .for_each(|purged| self.range.purge(purged));
-        let first = self.range.next();
+        if let Some(purged) = header.purged {
+            log.range.purge(purged);
+        }
+        let first = log.range.next();
         let mut entries = None;
         let sectors = self.window.sectors(place.sector, count)?;
         for head in frame::heads(&header, sectors) {
-            let id = head.map_err(|e| LogError::damage(e.to_string()))?.log_id;
-            if !self.range.follows(id.index) {
-                return damage(format!("entry {id} leaves a gap, expected index {first}"));
+            let id = head.map_err(LogError::damage)?.log_id;
+            if !log.range.follows(id.index) {
+                bail_damage!("frame {frame}: entry {id} leaves a gap, expected index {first}");
             }
-            self.range.append(id);
+            log.range.append(id);
             entries = Some((entries.map_or(id.index, |(first, _)| first), id.index));
         }
         if let Some((first, last)) = entries {
-            self.index.add_entries(place, first, last);
+            log.index.add_entries(place, first, last);
         }
-        self.index.purge(self.range.purged);
-        let is_carried = header.is_empty() && header.vote == self.vote && !begins;
-        (self.vote, self.committed) = (header.vote, header.committed);
-        self.head = Head {
+        log.index.purge(log.range.purged);
+        let is_carried = header.is_empty() && header.vote == log.vote && !begins;
+        (log.vote, log.committed) = (header.vote, header.committed);
+        log.head = Head {
             generation: place.generation,
             sector: place.sector + count,
             sequence: place.sequence,
@@ -349,51 +289,43 @@ impl<'a, D: Disk> Walk<'a, D> {
             oldest: header.oldest,
             is_carried,
         };
-        self.frames += 1;
+        log.frames += 1;
         Ok(())
     }
 
     fn check_coverage(&self) -> Result<(), LogError> {
-        if self.head.oldest != self.oldest {
-            let reason = format!(
+        if self.log.head.oldest != self.oldest {
+            bail_damage!(
                 "the log was read from segment {}, but the last frame needs segment {}",
-                self.oldest, self.head.oldest
+                self.oldest,
+                self.log.head.oldest
             );
-            return Err(LogError::damage(reason));
         }
-        let LogRange {
-            purged,
-            last,
-            first,
-        } = self.range;
+        let range = self.log.range;
+        let (purged, last, first) = (range.purged, range.last, range.first);
         if last != purged
             && (purged.is_some() || self.oldest > 1)
             && purged.map(|id| id.index + 1) != Some(first)
         {
-            let reason = format!("purged up to {purged:?}, but the entries begin at {first}");
-            return Err(LogError::damage(reason));
+            bail_damage!("purged up to {purged:?}, but the entries begin at {first}");
         }
         Ok(())
     }
 
     /// Checks everything behind the last good frame: the rest of its segment, and the next segment.
     fn tail(&mut self, newest: Option<u32>) -> Result<(), LogError> {
-        let Head {
-            generation, sector, ..
-        } = self.head;
+        let (generation, sector) = (self.log.head.generation, self.log.head.sector);
         let torn = match newest {
-            Some(newest) if newest == generation && self.frames > 0 => {
+            Some(newest) if newest == generation && self.log.frames > 0 => {
                 let here = self.torn(generation, sector)?;
-                let next_is_free = (generation + 1)
-                    .saturating_sub(self.segments.geometry().segments)
-                    < self.head.oldest;
-                let next = if next_is_free {
-                    self.torn(generation + 1, 0)?
-                } else {
-                    None
+                let files = self.segments.geometry().segments;
+                let next_is_free = (generation + 1).saturating_sub(files) < self.log.head.oldest;
+                let next = match next_is_free {
+                    true => self.torn(generation + 1, 0)?,
+                    false => None,
                 };
                 if here.is_some() && next.is_some() {
-                    return Err(LogError::damage("the last frame is in two segments"));
+                    bail_damage!("the last frame is in two segments");
                 }
                 here.or(next)
             }
@@ -407,7 +339,7 @@ impl<'a, D: Disk> Walk<'a, D> {
             self.segments
                 .write(Step::TornCut, generation, from, &zeros)?;
             self.segments.sync(Step::TornSync, generation)?;
-            self.torn_frames = 1;
+            self.log.torn_frames = 1;
         }
         Ok(())
     }
@@ -421,7 +353,7 @@ impl<'a, D: Disk> Walk<'a, D> {
         from: usize,
     ) -> Result<Option<(u32, usize, usize)>, LogError> {
         let (salt, geometry) = (self.segments.salt, self.segments.geometry());
-        let next = self.head.sequence + 1;
+        let next = self.log.head.sequence + 1;
         let mut frame_sectors = usize::MAX;
         let mut count = 0;
         self.window.turn_to(generation);
@@ -442,19 +374,14 @@ impl<'a, D: Disk> Walk<'a, D> {
                     number,
                 } if found == generation && sequence == next && from + number as usize == at => {
                     if number == 0 {
-                        let header =
-                            Header::decode(sector).map_err(|e| LogError::damage(e.to_string()))?;
-                        if header.previous_checksum != self.head.checksum {
-                            return Err(LogError::damage(format!(
-                                "torn frame {next} does not follow the previous frame"
-                            )));
+                        let header = Header::decode(sector).map_err(LogError::damage)?;
+                        if header.previous_checksum != self.log.head.checksum {
+                            bail_damage!("torn frame {next} does not follow the previous frame");
                         }
                         frame_sectors = header.sectors();
                     }
                     if number as usize >= frame_sectors {
-                        return Err(LogError::damage(format!(
-                            "torn frame {next} has too many sectors"
-                        )));
+                        bail_damage!("torn frame {next} has too many sectors");
                     }
                     count = number as usize + 1;
                 }
@@ -463,14 +390,13 @@ impl<'a, D: Disk> Walk<'a, D> {
                 Sector::Good {
                     generation: found, ..
                 } if from == 0
-                    && found < self.head.oldest
+                    && found < self.log.head.oldest
                     && found + geometry.segments == generation => {}
                 found => {
-                    let reason = format!(
-                        "segment {generation}, sector {at}: {found:?} behind frame {}",
-                        next - 1
+                    let last = next - 1;
+                    bail_damage!(
+                        "segment {generation}, sector {at}: {found:?} behind frame {last}"
                     );
-                    return Err(LogError::damage(reason));
                 }
             }
             at += 1;

@@ -6,6 +6,8 @@
 //! The checksum is seeded with the volume's salt, so a sector from another volume fails the check. A
 //! sector of zeros was not written since its segment was prepared.
 
+use bytes::Buf;
+
 pub const SECTOR_BYTES: usize = 512;
 pub const SECTOR_DATA_BYTES: usize = 492;
 const CHECKSUM_AT: usize = 508;
@@ -26,25 +28,20 @@ pub fn classify(sector: &[u8], salt: u32) -> Sector {
     if sector == ZEROS {
         return Sector::Zero;
     }
-    if checksum(sector) != crc32c::crc32c_append(salt, &sector[..CHECKSUM_AT]) {
+    if sector[CHECKSUM_AT..SECTOR_BYTES] != checksum(sector, salt) {
         return Sector::Bad;
     }
-    let u32_at = |at: usize| u32::from_le_bytes(sector[at..at + 4].try_into().expect("four bytes"));
-    let sequence = u64::from_le_bytes(sector[496..504].try_into().expect("eight bytes"));
+    let mut trailer = &sector[SECTOR_DATA_BYTES..];
     Sector::Good {
-        generation: u32_at(492),
-        sequence,
-        number: u32_at(504),
+        generation: trailer.get_u32_le(),
+        sequence: trailer.get_u64_le(),
+        number: trailer.get_u32_le(),
     }
 }
 
-/// Returns the checksum stored in a sector's trailer.
-pub fn checksum(sector: &[u8]) -> u32 {
-    u32::from_le_bytes(
-        sector[CHECKSUM_AT..SECTOR_BYTES]
-            .try_into()
-            .expect("four bytes"),
-    )
+/// Returns the bytes with which a good sector ends.
+fn checksum(sector: &[u8], salt: u32) -> [u8; 4] {
+    crc32c::crc32c_append(salt, &sector[..CHECKSUM_AT]).to_le_bytes()
 }
 
 /// Returns the checksum of a whole frame. It covers only the sectors' checksums, which cover everything
@@ -104,8 +101,8 @@ impl FrameBuffer {
             sector[492..496].copy_from_slice(&generation.to_le_bytes());
             sector[496..504].copy_from_slice(&sequence.to_le_bytes());
             sector[504..CHECKSUM_AT].copy_from_slice(&(number as u32).to_le_bytes());
-            let sum = crc32c::crc32c_append(salt, &sector[..CHECKSUM_AT]);
-            sector[CHECKSUM_AT..].copy_from_slice(&sum.to_le_bytes());
+            let sum = checksum(sector, salt);
+            sector[CHECKSUM_AT..].copy_from_slice(&sum);
         }
         (&self.bytes, frame_checksum(&self.bytes))
     }

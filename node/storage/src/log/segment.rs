@@ -7,19 +7,19 @@
 //! The file `synced` names a frame that is known to be on the disk. The `synced_to` of the next frame
 //! cannot reveal a loss if the disk zeroed a block that held both frames.
 
-use std::fs::{self, OpenOptions};
+use std::fs::OpenOptions;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use super::disk::{Disk, SegmentFile};
 use super::sector::{SECTOR_BYTES, Sector, classify};
-use super::{Geometry, LogError};
-use crate::files::{ChangedFile, create_directory, free_bytes, sync_directory};
+use super::{Geometry, LogError, bail_damage};
+use crate::files::{ChangedFile, create_directory, free_bytes, if_there, paths_in, sync_directory};
 use crate::step::{Act, Step, take};
 
-/// With longer writes, Linux caches a file in larger pieces, and looks through all of a piece with each sync of a frame in
-/// it: with 1 MiB, that took a quarter more of the processor.
+/// Size of one write of zeros. After longer writes, Linux caches a file in larger pieces, and each sync of a frame
+/// looks through its whole piece: with 1 MiB, that took a quarter more processor time.
 const ZERO_CHUNK_BYTES: usize = 64 << 10;
 /// Zeros that may wait for the disk while frames are written. With 64 MiB, a frame waited for up to 130 ms.
 const ZEROS_WAITING_BYTES: u64 = 4 << 20;
@@ -70,10 +70,8 @@ pub fn format(directory: &Path, geometry: Geometry, space: Space) -> io::Result<
         // The first file is needed at once, so it is written in full. So is any file on a file system
         // without `fallocate`.
         if slot == 0 || is_unsupported {
-            zero_file(
-                |zeros, at| file.write_at(Step::SegmentFill, zeros, at),
-                segment_bytes,
-            )?;
+            let fill = |zeros: &[u8], at| file.write_at(Step::SegmentFill, zeros, at);
+            zero_file(fill, segment_bytes)?;
         } else {
             reserved?;
         }
@@ -110,6 +108,11 @@ fn is_unsupported(error: &io::Error) -> bool {
     error.raw_os_error() == Some(rustix::io::Errno::OPNOTSUPP.raw_os_error())
 }
 
+fn read_at(file: &SegmentFile, into: &mut [u8], offset_bytes: u64) -> Result<(), LogError> {
+    let read = file.file.read_exact_at(into, offset_bytes);
+    read.map_err(|error| LogError::of_read("it", error))
+}
+
 fn zero_file(
     mut write: impl FnMut(&[u8], u64) -> io::Result<()>,
     segment_bytes: u32,
@@ -132,47 +135,30 @@ impl<D: Disk> Segments<D> {
         disk: D,
     ) -> Result<Segments<D>, LogError> {
         geometry.check()?;
-        let entries = fs::read_dir(directory).map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => {
-                LogError::damage(format!("{} is missing", directory.display()))
-            }
-            _ => LogError::Io(error),
-        })?;
-        let mut names = entries
-            .map(|entry| entry.map(|entry| entry.path()))
-            .collect::<io::Result<Vec<_>>>()?;
+        let Some(mut names) = if_there(paths_in(directory))? else {
+            bail_damage!("{} is missing", directory.display());
+        };
         names.sort();
         let mut expected: Vec<_> = (0..geometry.segments)
             .map(|slot| path_of(directory, slot))
             .collect();
         expected.push(mark_path_of(directory));
         if let Some(missing) = expected.iter().find(|path| !names.contains(path)) {
-            return Err(LogError::damage(format!(
-                "{} is missing",
-                missing.display()
-            )));
+            bail_damage!("{} is missing", missing.display());
         }
         if let Some(extra) = names.iter().find(|path| !expected.contains(path)) {
-            return Err(LogError::damage(format!(
-                "{} is not a file of the log",
-                extra.display()
-            )));
+            bail_damage!("{} is not a file of the log", extra.display());
         }
         let mut files = Vec::with_capacity(expected.len());
         for (slot, path) in expected.iter().enumerate() {
             let file = OpenOptions::new().read(true).write(true).open(path)?;
             let bytes = file.metadata()?.len();
-            let is_mark = slot == geometry.segments as usize;
-            let should = if is_mark {
-                MARK_BYTES
-            } else {
-                geometry.segment_bytes.into()
+            let should = match slot == geometry.segments as usize {
+                true => MARK_BYTES,
+                false => geometry.segment_bytes.into(),
             };
             if bytes != should {
-                return Err(LogError::damage(format!(
-                    "{} has {bytes} bytes, not {should}",
-                    path.display()
-                )));
+                bail_damage!("{} has {bytes} bytes, not {should}", path.display());
             }
             let file = SegmentFile {
                 slot: slot as u32,
@@ -241,10 +227,7 @@ impl<D: Disk> Segments<D> {
     }
 
     pub fn read(&self, generation: u32, sector: usize, into: &mut [u8]) -> Result<(), LogError> {
-        self.file(generation)
-            .file
-            .read_exact_at(into, (sector * SECTOR_BYTES) as u64)
-            .map_err(LogError::of_read)
+        read_at(self.file(generation), into, (sector * SECTOR_BYTES) as u64)
     }
 
     /// Prepares a segment for its generation by filling it with zeros, and syncs it.
@@ -271,19 +254,16 @@ impl<D: Disk> Segments<D> {
 
     /// Returns the last frame that was marked, or 0 if there is none.
     pub fn read_mark(&self) -> Result<u64, LogError> {
-        let file = &self.files[self.geometry.segments as usize].file;
+        let file = &self.files[self.geometry.segments as usize];
         let mut newest = 0;
         for half in 0..2 {
             let mut sector = [0; SECTOR_BYTES];
-            file.read_exact_at(&mut sector, half * (MARK_BYTES / 2))
-                .map_err(LogError::of_read)?;
+            read_at(file, &mut sector, half * (MARK_BYTES / 2))?;
             match classify(&sector, self.salt) {
                 Sector::Zero => {}
                 Sector::Good { sequence, .. } => newest = newest.max(sequence),
                 Sector::Bad => {
-                    return Err(LogError::damage(
-                        "the mark of the last frame does not match its checksum",
-                    ));
+                    bail_damage!("the mark of the last frame does not match its checksum");
                 }
             }
         }

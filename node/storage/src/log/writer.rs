@@ -24,12 +24,6 @@ use crate::step::Step;
 use crate::types::{LogId, Vote};
 use limits::FRAME_BYTES_MAX;
 
-/// The state of the segment after the current one.
-enum Next {
-    Unprepared,
-    Preparing(JoinHandle<io::Result<()>>),
-}
-
 /// The channels by which the rest of the member follows the log. Both close when the writer ends.
 pub struct OnDisk {
     /// The last entry on the disk. It changes with every frame.
@@ -47,22 +41,18 @@ pub struct Writer<D> {
     hooks: LogHooks,
     last: watch::Sender<Option<LogId>>,
     used_percent: watch::Sender<u64>,
-    next: Next,
+    /// The thread that zeroes the segment after the current one, once it was started.
+    preparing: Option<JoinHandle<io::Result<()>>>,
     buffer: FrameBuffer,
     marked: Instant,
     mark_every: Duration,
 }
 
 /// Returns how many bytes of entries fit in a frame of this many sectors.
-fn room_bytes(sectors: usize) -> usize {
+pub fn room_bytes(sectors: usize) -> usize {
     (sectors * SECTOR_DATA_BYTES)
         .min(FRAME_BYTES_MAX)
         .saturating_sub(HEADER_BYTES)
-}
-
-/// Returns the size of the largest entry that fits in a segment of this many sectors.
-pub fn entry_bytes_max(sectors: usize) -> usize {
-    room_bytes(sectors)
 }
 
 fn used_percent(head: &Head, geometry: Geometry) -> u64 {
@@ -72,21 +62,20 @@ fn used_percent(head: &Head, geometry: Geometry) -> u64 {
 type Failure = (&'static str, io::Error);
 
 fn full() -> Failure {
-    (
-        "log budget",
-        io::Error::new(io::ErrorKind::StorageFull, "the log's budget is used up"),
-    )
+    let error = io::Error::new(io::ErrorKind::StorageFull, "the log's budget is used up");
+    ("log budget", error)
 }
 
 impl<D: Disk> Writer<D> {
     pub fn new(
         shared: Arc<Shared>,
         segments: Arc<Segments<D>>,
-        (head, range, vote): (Head, LogRange, Option<Vote>),
         hooks: LogHooks,
         mark_every: Duration,
     ) -> (Writer<D>, OnDisk) {
-        let buffer = FrameBuffer::default();
+        let state = shared.lock();
+        let (head, range, vote) = (state.head, state.range, state.vote);
+        drop(state);
         let (last, last_seen) = watch::channel(range.last);
         let (used_percent, used_seen) = watch::channel(used_percent(&head, segments.geometry()));
         let writer = Writer {
@@ -98,8 +87,8 @@ impl<D: Disk> Writer<D> {
             hooks,
             last,
             used_percent,
-            next: Next::Unprepared,
-            buffer,
+            preparing: None,
+            buffer: FrameBuffer::default(),
             marked: Instant::now(),
             mark_every,
         };
@@ -121,11 +110,11 @@ impl<D: Disk> Writer<D> {
                 (self.hooks.fatal)(what, &error);
                 let reason = format!("{what}: {error}");
                 self.shared.fail(&reason);
-                batch.fail(&reason);
+                batch.answer(|| Err(io::Error::other(reason.clone())));
                 break;
             }
         }
-        if let Next::Preparing(thread) = self.next {
+        if let Some(thread) = self.preparing {
             // The files must stay open until the other thread has stopped writing. Its result no longer
             // matters.
             drop(thread.join());
@@ -173,12 +162,10 @@ impl<D: Disk> Writer<D> {
             self.buffer.put(&entry.head);
             self.buffer.put(&entry.body);
         }
-        let (bytes, checksum) = self.buffer.seal(
-            &header.encode(),
-            self.segments.salt,
-            place.generation,
-            place.sequence,
-        );
+        let (salt, header) = (self.segments.salt, header.encode());
+        let (bytes, checksum) = self
+            .buffer
+            .seal(&header, salt, place.generation, place.sequence);
         let begun = Instant::now();
         self.segments
             .write(Step::FrameWrite, place.generation, place.sector, bytes)
@@ -190,10 +177,9 @@ impl<D: Disk> Writer<D> {
             hook(begun.elapsed());
         }
 
-        batch
-            .entries
-            .iter()
-            .for_each(|entry| self.range.append(entry.id));
+        for entry in &batch.entries {
+            self.range.append(entry.id);
+        }
         self.head = Head {
             generation: place.generation,
             sector: place.sector + sectors,
@@ -208,13 +194,7 @@ impl<D: Disk> Writer<D> {
         if let (Some(hook), Some(to)) = (&self.hooks.purged, batch.purge) {
             hook(to).map_err(|e| ("purge", e))?;
         }
-        let ends: Option<(LogId, LogId)> = batch
-            .entries
-            .first()
-            .map(|e| e.id)
-            .zip(batch.entries.last().map(|e| e.id));
-        self.shared
-            .flushed(batch, place, ends, &self.head, self.vote);
+        self.shared.flushed(batch, place, &self.head, self.vote);
         self.last.send_replace(self.range.last);
         let used = used_percent(&self.head, self.segments.geometry());
         self.used_percent
@@ -227,15 +207,10 @@ impl<D: Disk> Writer<D> {
     }
 
     fn mark(&mut self) -> io::Result<()> {
-        let Head {
-            generation,
-            sequence,
-            ..
-        } = self.head;
+        let (generation, sequence) = (self.head.generation, self.head.sequence);
+        let salt = self.segments.salt;
         self.buffer.clear(1);
-        let (bytes, _) = self
-            .buffer
-            .seal(&[1], self.segments.salt, generation, sequence);
+        let (bytes, _) = self.buffer.seal(&[1], salt, generation, sequence);
         self.segments.write_mark(sequence, bytes)?;
         self.marked = Instant::now();
         Ok(())
@@ -250,13 +225,10 @@ impl<D: Disk> Writer<D> {
         if self.free_segments() == 0 {
             return Err(full());
         }
-        let prepared = match std::mem::replace(&mut self.next, Next::Unprepared) {
-            Next::Unprepared => self.segments.zero(self.head.generation + 1),
-            Next::Preparing(thread) => thread.join().unwrap_or_else(|_| {
-                Err(io::Error::other(
-                    "the thread that prepares segments panicked",
-                ))
-            }),
+        let panicked = || io::Error::other("the thread that prepares segments panicked");
+        let prepared = match self.preparing.take() {
+            None => self.segments.zero(self.head.generation + 1),
+            Some(thread) => thread.join().unwrap_or_else(|_| Err(panicked())),
         };
         prepared.map_err(|e| ("log segment", e))?;
         self.head.generation += 1;
@@ -268,10 +240,7 @@ impl<D: Disk> Writer<D> {
     /// Zeroes the next segment on another thread, once a quarter of this one is used.
     fn prepare_early(&mut self) {
         let quarter = self.segments.geometry().sectors() / 4;
-        if !matches!(self.next, Next::Unprepared)
-            || self.head.sector < quarter
-            || self.free_segments() == 0
-        {
+        if self.preparing.is_some() || self.head.sector < quarter || self.free_segments() == 0 {
             return;
         }
         let (segments, generation) = (self.segments.clone(), self.head.generation + 1);
@@ -279,6 +248,6 @@ impl<D: Disk> Writer<D> {
             .name("log-prepare".into())
             .spawn(move || segments.zero(generation));
         // If no thread can be started, `roll` zeroes the segment.
-        self.next = thread.map_or(Next::Unprepared, Next::Preparing);
+        self.preparing = thread.ok();
     }
 }

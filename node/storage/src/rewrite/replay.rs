@@ -11,7 +11,7 @@ use tokio::runtime::Handle;
 use super::Rescued;
 use super::payloads::{Again, Payloads};
 use crate::background::blocking;
-use crate::files::bad;
+use crate::files::bail_bad;
 use crate::log::disk::Disk;
 use crate::log_store::LogStore;
 use crate::machine::decode;
@@ -61,8 +61,7 @@ impl Replay {
     pub fn apply(&mut self, entry: Entry) -> io::Result<()> {
         let (index, next) = (entry.log_id.index, self.next_index());
         if index != next {
-            let reason = format!("found entry {index} where entry {next} was expected");
-            return Err(bad(reason));
+            bail_bad!("found entry {index} where entry {next} was expected");
         }
         self.held.step(self.incarnation, decode(entry)?)?;
         // A replay has no waiting requests, and millions of changes would pile up for them.

@@ -1,9 +1,8 @@
 //! Frees the space of data that a volume can do without, so that a rewrite has room.
 
-use std::fs;
 use std::io;
 
-use crate::files::{remove_if_there, remove_tree_if_there};
+use crate::files::{paths_in, remove_if_there, remove_tree_if_there};
 use crate::identity::Home;
 use crate::snapshot::{INSTALLING, SnapshotHandle};
 use crate::step::Step;
@@ -15,8 +14,7 @@ pub fn spare(home: &Home, kept: Option<&SnapshotHandle>) -> io::Result<bool> {
     let scratch = home.scratch_directory();
     let mut has_removed = scratch.try_exists()?;
     remove_tree_if_there(Step::SpareScratchRemove, &scratch)?;
-    for entry in fs::read_dir(home.snapshots_directory())? {
-        let path = entry?.path();
+    for path in paths_in(&home.snapshots_directory())? {
         let is_kept = kept.is_some_and(|kept| kept.path() == path);
         if is_kept || path.file_name().is_some_and(|name| name == INSTALLING) {
             continue;

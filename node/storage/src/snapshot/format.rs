@@ -15,7 +15,7 @@ use std::io;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
-use super::bad;
+use crate::files::bail_bad;
 use crate::identity::Lineage;
 use state::row::{Counts, Row};
 use state::tables::Meta;
@@ -95,13 +95,11 @@ impl<'a> Record<'a> {
 
 impl Header {
     pub fn check_identity(&self, expected: &Lineage) -> io::Result<()> {
-        match self.identity == *expected {
-            true => Ok(()),
-            false => Err(bad(format!(
-                "the snapshot belongs to {}, not to {expected}",
-                self.identity
-            ))),
+        let found = &self.identity;
+        if found != expected {
+            bail_bad!("the snapshot belongs to {found}, not to {expected}");
         }
+        Ok(())
     }
 }
 
@@ -114,8 +112,5 @@ pub fn chained(previous: &[u8; HASH_BYTES], bytes: &[u8]) -> [u8; HASH_BYTES] {
 
 /// Returns the id of a file: the first 128 bits of its last hash.
 pub fn id_of(last_hash: &[u8; HASH_BYTES]) -> String {
-    last_hash[..16]
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    blake3::Hash::from(*last_hash).to_hex()[..32].to_owned()
 }

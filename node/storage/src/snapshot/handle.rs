@@ -60,9 +60,8 @@ impl SnapshotHandle {
         };
         checked.header.check_identity(identity)?;
         let bytes = file.metadata()?.len();
-        let header = Arc::new(checked.header);
         Ok(SnapshotHandle {
-            header,
+            header: Arc::new(checked.header),
             id: checked.id,
             bytes,
             file: Arc::new(file),
@@ -73,7 +72,7 @@ impl SnapshotHandle {
         })
     }
 
-    /// Only whoever reads payloads needs their places, which take memory.
+    /// Drops the places of the payloads. They take memory, and only a reader of payloads needs them.
     pub(super) fn without_places(self) -> SnapshotHandle {
         SnapshotHandle {
             places: Arc::default(),

@@ -15,6 +15,7 @@ use super::format::{
     chained, id_of,
 };
 use super::{SnapshotHandle, bad};
+use crate::files::bail_bad;
 use state::load::Loader;
 use state::row::{Counts, PayloadFacts};
 use state::{Bounds, State};
@@ -68,10 +69,8 @@ pub fn peek(file: &File) -> io::Result<Checked> {
     let mut last_hash = [0; HASH_BYTES];
     let end = file.metadata()?.len();
     file.read_exact_at(&mut last_hash, end.saturating_sub(HASH_BYTES as u64))?;
-    Ok(Checked {
-        header,
-        id: id_of(&last_hash),
-    })
+    let id = id_of(&last_hash);
+    Ok(Checked { header, id })
 }
 
 pub struct Loaded {
@@ -100,13 +99,11 @@ impl SnapshotHandle {
     /// Reads a payload without verifying it. Returns `None` if the file does not have it, or if this process has
     /// neither written nor loaded the snapshot.
     pub fn payload(&self, wanted: &PayloadFacts) -> io::Result<Option<Bytes>> {
-        match self.places.seqs.binary_search(&wanted.seq) {
-            Ok(at) => {
-                let payload = self.read_at(self.places.offsets[at], wanted.bytes)?;
-                Ok(Some(payload.into()))
-            }
-            Err(_) => Ok(None),
-        }
+        let Ok(at) = self.places.seqs.binary_search(&wanted.seq) else {
+            return Ok(None);
+        };
+        let payload = self.read_at(self.places.offsets[at], wanted.bytes)?;
+        Ok(Some(payload.into()))
     }
 }
 
@@ -116,9 +113,7 @@ pub fn load(handle: &SnapshotHandle, bounds: Bounds) -> io::Result<Loaded> {
     let level = blocks.header.meta.feature_level;
     let known = bounds.feature_level_max;
     if level > known {
-        return Err(bad(format!(
-            "the snapshot needs feature level {level}, this build knows up to {known}"
-        )));
+        bail_bad!("the snapshot needs feature level {level}, this build knows up to {known}");
     }
     let mut loader = Loader::new(blocks.header.meta.clone(), bounds);
     let mut places = Places::default();
@@ -137,7 +132,7 @@ pub fn load(handle: &SnapshotHandle, bounds: Bounds) -> io::Result<Loaded> {
     Ok(Loaded { state, snapshot })
 }
 
-/// What a file holds, to compare with what its header and its end say.
+/// The counts of a file's records, to compare with its header and its end.
 #[derive(Default)]
 struct Tally {
     records: u64,
@@ -152,10 +147,8 @@ impl Tally {
         self.rows.add(&record.row);
         let bytes = record.payload.map(<[u8]>::len);
         if bytes != record.row.payload().map(|expected| expected.bytes) {
-            return Err(bad(format!(
-                "the payload of record {} does not fit its row",
-                self.records
-            )));
+            let number = self.records;
+            bail_bad!("the payload of record {number} does not fit its row");
         }
         self.payload_bytes += bytes.unwrap_or(0) as u64;
         Ok(())
@@ -164,12 +157,10 @@ impl Tally {
     fn check(&self, header: &Header) -> io::Result<()> {
         let found = (self.rows, self.payload_bytes);
         let written = (header.rows, header.payload_bytes);
-        if found == written {
-            return Ok(());
+        if found != written {
+            bail_bad!("the file holds {found:?}, but its header says {written:?}");
         }
-        Err(bad(format!(
-            "the file holds {found:?}, but its header says {written:?}"
-        )))
+        Ok(())
     }
 }
 
@@ -185,7 +176,7 @@ pub(super) struct Blocks<R> {
 /// The records of one block, as they stand in the file.
 struct Block {
     records: Vec<u8>,
-    /// Where they begin in the file.
+    /// Where the records begin in the file.
     at: u64,
 }
 
@@ -197,15 +188,13 @@ impl<R: Read> Blocks<R> {
         let (magic, mut numbers) = start.split_at(8);
         let (format, length) = (numbers.get_u32_le(), numbers.get_u32_le() as usize);
         if magic != MAGIC {
-            return Err(bad("not a snapshot file"));
+            bail_bad!("not a snapshot file");
         }
         if format != FORMAT {
-            return Err(bad(format!(
-                "the snapshot has format {format}, this build knows only {FORMAT}"
-            )));
+            bail_bad!("the snapshot has format {format}, this build knows only {FORMAT}");
         }
         if length > HEADER_BYTES_MAX {
-            return Err(bad(format!("the header is too large: {length} bytes")));
+            bail_bad!("the header is too large: {length} bytes");
         }
         start.resize(16 + length, 0);
         input.read_exact(&mut start[16..])?;
@@ -268,7 +257,7 @@ impl<R: Read> Blocks<R> {
         self.input.read_exact(&mut length)?;
         let length = u32::from_le_bytes(length) as usize;
         if length > BLOCK_BYTES_MAX {
-            return Err(bad(format!("a block is too large: {length} bytes")));
+            bail_bad!("a block is too large: {length} bytes");
         }
         if length == 0 {
             return Ok(None);
@@ -295,10 +284,10 @@ impl<R: Read> Blocks<R> {
         if blocks_written != self.blocks
             || records.is_some_and(|records| records != records_written)
         {
-            return Err(bad("the counts at the end do not match the file"));
+            bail_bad!("the counts at the end do not match the file");
         }
         if self.input.read(&mut [0])? != 0 {
-            return Err(bad("there are bytes behind the end"));
+            bail_bad!("there are bytes behind the end");
         }
         let (header, id) = (self.header, id_of(&self.chain));
         Ok(Checked { header, id })
@@ -308,10 +297,9 @@ impl<R: Read> Blocks<R> {
         let mut hash = [0; HASH_BYTES];
         self.input.read_exact(&mut hash)?;
         if hash != self.chain {
-            Err(bad(format!("{of} does not match its hash")))
-        } else {
-            Ok(())
+            bail_bad!("{of} does not match its hash");
         }
+        Ok(())
     }
 }
 

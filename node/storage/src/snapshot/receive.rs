@@ -4,8 +4,8 @@
 use std::io;
 use std::path::PathBuf;
 
-use super::{RECEIVING, SnapshotHandle, Snapshots, bad, name_of, paths};
-use crate::files::{ChangedFile, is_damage, remove_if_there};
+use super::{RECEIVING, SnapshotHandle, Snapshots, bad, name_of};
+use crate::files::{ChangedFile, bail_bad, is_damage, paths_in, remove_if_there};
 use crate::step::Step;
 
 #[derive(Debug)]
@@ -25,13 +25,11 @@ impl SnapshotReceiver {
         bytes_total: u64,
     ) -> io::Result<SnapshotReceiver> {
         if id.len() != 32 || !id.bytes().all(|b| b.is_ascii_hexdigit()) {
-            return Err(io::Error::new(
-                io::ErrorKind::InvalidInput,
-                "a snapshot id has 32 hexadecimal digits",
-            ));
+            let reason = "a snapshot id has 32 hexadecimal digits";
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
         }
         let path = snapshots.dir().join(format!("{RECEIVING}{id}.tmp"));
-        for other in paths(snapshots.dir())? {
+        for other in paths_in(snapshots.dir())? {
             if name_of(&other).starts_with(RECEIVING) && other != path {
                 remove_if_there(Step::OtherTransferRemove, &other)?;
             }
@@ -59,15 +57,11 @@ impl SnapshotReceiver {
     pub fn write(&mut self, offset: u64, chunk: &[u8]) -> io::Result<()> {
         let end = offset.checked_add(chunk.len() as u64);
         if offset != self.received || end.is_none_or(|end| end > self.bytes_total) {
-            let expected = self.received;
-            return Err(io::Error::new(
-                io::ErrorKind::InvalidInput,
-                format!(
-                    "got a chunk of {} bytes at offset {offset}, expected offset {expected} of {}",
-                    chunk.len(),
-                    self.bytes_total
-                ),
-            ));
+            let (bytes, expected, total) = (chunk.len(), self.received, self.bytes_total);
+            let reason = format!(
+                "got a chunk of {bytes} bytes at offset {offset}, expected offset {expected} of {total}"
+            );
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
         }
         self.file.write_at(Step::ChunkWrite, chunk, offset)?;
         self.received += chunk.len() as u64;
@@ -78,10 +72,7 @@ impl SnapshotReceiver {
     /// beginning. The received file is removed with its last handle unless it was published.
     pub fn finish(mut self, snapshots: &Snapshots) -> io::Result<SnapshotHandle> {
         if self.received != self.bytes_total {
-            return Err(bad(format!(
-                "{} of {} bytes received",
-                self.received, self.bytes_total
-            )));
+            bail_bad!("{} of {} bytes received", self.received, self.bytes_total);
         }
         self.file.sync(Step::TransferSync)?;
         let opened = SnapshotHandle::open(&self.path, snapshots.identity());

@@ -465,7 +465,7 @@ fn received(snapshots: &Snapshots, handle: &SnapshotHandle) -> SnapshotHandle {
 }
 
 fn names(dir: &Path) -> Vec<String> {
-    let mut names: Vec<_> = paths(dir)
+    let mut names: Vec<_> = paths_in(dir)
         .expect("listed")
         .iter()
         .map(|path| name_of(path).to_owned())

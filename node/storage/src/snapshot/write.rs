@@ -4,10 +4,10 @@ use std::io::{self, BufWriter, Write};
 
 use bytes::Bytes;
 
-use super::bad;
 use super::format::{BLOCK_BYTES, FORMAT, HASH_BYTES, Header, MAGIC, Position, Record, chained};
 use super::read::Places;
 use crate::codec::put_stored_membership;
+use crate::files::bail_bad;
 use crate::identity::Lineage;
 use crate::store::position;
 use crate::types::{LogId, StoredMembership};
@@ -54,12 +54,9 @@ pub fn encode(
     let tables = &frozen.tables;
     // The hash is computed from the rows, so that a state that no longer matches its kept hash is never
     // written as good.
-    let state_hash = tables.rehash();
-    if state_hash != tables.hash() {
-        return Err(bad(format!(
-            "the rows hash to {state_hash:032x}, the state says {:032x}",
-            tables.hash()
-        )));
+    let (state_hash, kept) = (tables.rehash(), tables.hash());
+    if state_hash != kept {
+        bail_bad!("the rows hash to {state_hash:032x}, the state says {kept:032x}");
     }
     let sizes = tables.payloads().map(|payload| payload.bytes as u64);
     let header = Header {
@@ -101,11 +98,8 @@ struct Blocks<W: Write> {
 impl<W: Write> Blocks<W> {
     fn begin(mut out: W, header: &Header) -> io::Result<Blocks<W>> {
         let header = postcard::to_stdvec(header).map_err(io::Error::other)?;
-        let mut start = Vec::with_capacity(16 + header.len());
-        start.extend_from_slice(&MAGIC);
-        start.extend_from_slice(&FORMAT.to_le_bytes());
-        start.extend_from_slice(&(header.len() as u32).to_le_bytes());
-        start.extend_from_slice(&header);
+        let length = (header.len() as u32).to_le_bytes();
+        let start = [&MAGIC[..], &FORMAT.to_le_bytes(), &length, &header].concat();
         let chain = chained(&[0; HASH_BYTES], &start);
         out.write_all(&start)?;
         out.write_all(&chain)?;
@@ -148,9 +142,7 @@ impl<W: Write> Blocks<W> {
 
     fn end(mut self) -> io::Result<()> {
         self.flush()?;
-        let mut counts = Vec::with_capacity(16);
-        counts.extend_from_slice(&self.blocks.to_le_bytes());
-        counts.extend_from_slice(&self.records.to_le_bytes());
+        let counts = [self.blocks.to_le_bytes(), self.records.to_le_bytes()].concat();
         self.out.write_all(&0u32.to_le_bytes())?;
         self.out.write_all(&counts)?;
         self.out.write_all(&chained(&self.chain, &counts))?;

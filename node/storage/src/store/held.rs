@@ -32,10 +32,7 @@ impl Held {
     }
 
     pub fn of(loaded: Loaded) -> io::Result<Held> {
-        let Loaded {
-            mut state,
-            snapshot,
-        } = loaded;
+        let (mut state, snapshot) = (loaded.state, loaded.snapshot);
         let meta = meta_of(&snapshot.header)?;
         state.note_members(meta.last_membership.nodes().map(|(id, _)| *id));
         Ok(Held {

@@ -6,16 +6,16 @@ use super::{Shared, Store, take};
 use state::State;
 use state::id::{Key, Name};
 
-/// Changes that are named one by one, while nobody looks.
+/// Most changes that are kept one by one. With more, `Touched::all` stands for them.
 const NAMED_MAX: usize = 100_000;
 
-/// What has changed since the last look.
+/// The changes since the last call of `next_touched`.
 #[derive(Debug, Default)]
 pub struct Touched {
     pub records: BTreeSet<(Name, Key)>,
     /// Tasks that are finished, by their `seq`.
     pub finished: Vec<u64>,
-    /// Anything may have changed: the state was replaced, or nobody has looked for long.
+    /// Anything may have changed: the state was replaced, or there were more than `NAMED_MAX` changes.
     pub all: bool,
 }
 

@@ -35,8 +35,8 @@ const VOTE: Vote = Vote {
 
 fn membership() -> Membership {
     Membership {
-        configs: vec![vec![1], vec![1, 2]],
-        members: vec![(1, "a".into()), (2, "b".into())],
+        configs: vec![[1].into(), [1, 2].into()],
+        members: [(1, "a".into()), (2, "b".into())].into(),
     }
 }
 
