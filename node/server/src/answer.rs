@@ -1,18 +1,16 @@
 //! Converts the service's answers to wire messages, for both protocols.
 
-use std::{fmt, iter};
+use std::fmt;
 
-use bytes::Bytes;
-use prost::Message;
 use taskstore_api::v1;
 
 use super::error::{Case, Problem};
 use super::operations::Answered;
 use super::page_token;
-use service::request::{ClaimedTask, List, MemberView, Response, Sample, TaskWithPayload};
-use state::command::{Created, Outcome, QueueStats, Rejection, Settled};
+use service::request::{List, MemberView, Response};
+use state::command::{Created, Outcome, Rejection, Settled};
 use state::encoded::Encoded;
-use state::task::queues::{QueueFilter, QueueView};
+use state::task::queues::QueueFilter;
 
 /// Takes out of a response what answers the request.
 macro_rules! fitting {
@@ -34,7 +32,7 @@ pub fn misfit(answer: &impl fmt::Debug) -> Problem {
     )
 }
 
-pub(super) fn one<T>(results: Vec<T>) -> Answered<T> {
+fn one<T>(results: Vec<T>) -> Answered<T> {
     let mut results = results.into_iter();
     match (results.next(), results.next()) {
         (Some(result), None) => Ok(result),
@@ -163,94 +161,44 @@ pub fn act(response: Response) -> Answered<v1::ActResponse> {
 }
 
 pub fn claim(response: Response) -> Answered<v1::ClaimResponse> {
-    let (response, more) = response.parts();
     let tasks = fitting!(response, Response::Claimed(tasks) => tasks)?;
+    let tasks = tasks.into_iter().map(|claimed| v1::ClaimedTask {
+        task: Some(claimed.task.task),
+        lease_token: claimed.token.0,
+        lease_ms: claimed.lease_ms,
+    });
     Ok(v1::ClaimResponse {
-        tasks: with_more(tasks.into_iter().map(claimed), more)?,
+        tasks: tasks.collect(),
     })
 }
 
-/// Takes into each item what the store says of it beyond the first feature levels.
-pub(super) fn with_more<T: Message>(
-    items: impl Iterator<Item = T>,
-    more: Vec<Bytes>,
-) -> Answered<Vec<T>> {
-    let more = more.into_iter().chain(iter::repeat_with(Bytes::new));
-    let whole = items.zip(more).map(|(mut item, more)| {
-        item.merge(more).map_err(|error| misfit(&error))?;
-        Ok(item)
-    });
-    whole.collect()
-}
-
-fn claimed(claimed: ClaimedTask) -> v1::ClaimedTask {
-    v1::ClaimedTask {
-        task: Some(task(claimed.task)),
-        lease_token: claimed.token,
-        lease_ms: claimed.lease_ms,
-    }
-}
-
 pub fn get(response: Response) -> Answered<v1::Task> {
-    let (response, more) = response.parts();
-    let found = fitting!(response, Response::Task(found) => found)?;
-    one(with_more(iter::once(task(found)), more)?)
+    fitting!(response, Response::Task(shown) => shown.task)
 }
 
 pub fn list(response: Response, list: &List) -> Answered<v1::ListResponse> {
-    let (response, more) = response.parts();
     let page = fitting!(response, Response::Page(page) => page)?;
     let next_page_token = match page.next_after_seq {
         0 => String::new(),
         after_seq => page_token::write(after_seq, list),
     };
     Ok(v1::ListResponse {
-        tasks: with_more(page.tasks.into_iter().map(task), more)?,
+        tasks: page.tasks.into_iter().map(|shown| shown.task).collect(),
         next_page_token,
         revision: page.revision,
     })
 }
 
 pub fn queue_stats(response: Response) -> Answered<v1::QueueStatsResponse> {
-    fitting!(response,
-        Response::QueueStats(stats) => stats.into(),
-        Response::QueueCounts { stats, cancelled } => QueueStats { cancelled, ..stats }.into(),
-        Response::Queue(Encoded(queue)) => queue.stats.unwrap_or_default(),
-    )
+    fitting!(response, Response::Queue(Encoded(queue)) => queue.stats.unwrap_or_default())
 }
 
 pub fn list_queues(response: Response, filter: &QueueFilter) -> Answered<v1::ListQueuesResponse> {
-    let (response, more) = response.parts();
-    let (page, recent) = fitting!(response, Response::Queues(page, recent) => (page, recent))?;
-    let recent = recent.into_iter().chain(iter::repeat_with(Vec::new));
-    let listed = |(view, recent): (QueueView, Vec<Sample>)| v1::ListedQueue {
-        namespace: view.namespace.to_string(),
-        queue: view.queue.to_string(),
-        stats: Some(
-            QueueStats {
-                cancelled: view.cancelled,
-                ..view.stats
-            }
-            .into(),
-        ),
-        recent: recent.into_iter().map(sample).collect(),
-        ..Default::default()
-    };
-    let next = page.next.map(|next| page_token::write_place(&next, filter));
-    Ok(v1::ListQueuesResponse {
-        queues: with_more(page.queues.into_iter().zip(recent).map(listed), more)?,
-        next_page_token: next.unwrap_or_default(),
-    })
-}
-
-fn sample(sample: Sample) -> v1::QueueSample {
-    v1::QueueSample {
-        ago_ms: sample.ago_ms,
-        available: sample.available,
-        created_total: sample.created_total,
-        completed_total: sample.completed_total,
-        failed_total: sample.failed_total,
+    let (mut page, next) = fitting!(response, Response::Queues(page, next) => (page.0, next))?;
+    if let Some(next) = next {
+        page.next_page_token = page_token::write_place(&next, filter);
     }
+    Ok(page)
 }
 
 pub fn list_members(response: Response) -> Answered<v1::ListMembersResponse> {
@@ -279,33 +227,5 @@ fn member(view: MemberView) -> v1::ListedMember {
             backup_ms: said.backup_ms,
             ..named
         },
-    }
-}
-
-/// The service has left the payload and the result out if they were not asked for.
-fn task(found: TaskWithPayload) -> v1::Task {
-    let TaskWithPayload { task, payload } = found;
-    v1::Task {
-        namespace: task.namespace.as_str().to_owned(),
-        queue: task.queue.as_str().to_owned(),
-        id: task.id.to_string(),
-        kind: task.kind,
-        payload,
-        content_type: task.content_type,
-        priority: task.priority.into(),
-        not_before_ms: task.not_before_ms,
-        lease_ms: task.lease_ms,
-        attempts_max: task.attempts_max,
-        state: v1::TaskState::from(task.state).into(),
-        attempts: task.attempts,
-        abandonments: task.abandonments,
-        created_ms: task.created_ms,
-        finished_ms: task.finished_ms,
-        lease_token: task.token,
-        result: task.result,
-        error: task.error,
-        payload_bytes: task.payload_bytes,
-        revision: task.revision,
-        ..v1::Task::default()
     }
 }

@@ -22,6 +22,7 @@ use state::access::row::AccessRow;
 use state::access::{Caller, Right, Scope};
 use state::command::{Outcome, Rejection};
 use state::id::Name;
+use state::task::carried::Carried;
 
 /// How long before its caller gives up a waiting request is answered, in milliseconds.
 const ANSWER_MS: u64 = 200;
@@ -150,15 +151,25 @@ impl Calls {
         served.unwrap_or_else(|_| Err(Problem::new(Case::Internal, "the call was broken off")))
     }
 
-    pub async fn call<Q: Call>(&self, request: Q, patience: Patience) -> Answered<Q::Answer> {
+    /// Makes a call. The carried fields of tasks stand beside the request and beside the answer.
+    pub async fn call<Q: Call>(
+        &self,
+        request: Q,
+        carried: &[Carried],
+        patience: Patience,
+    ) -> Answered<(Q::Answer, Vec<Carried>)> {
         let arrival = Arrival {
             now_ms: now_ms(),
             level: self.door.feature_level(),
+            carried,
         };
         let answered = match request.ask(arrival) {
             Ok((request, answer)) => {
                 let passed = self.pass(Q::RIGHT, patience, request);
-                passed.await.and_then(answer)
+                passed.await.and_then(|response| {
+                    let carried = response.carried();
+                    Ok((answer(response)?, carried))
+                })
             }
             Err(problem) => Err(problem),
         };

@@ -16,6 +16,7 @@ use state::command::{
 };
 use state::id::{Name, Token};
 use state::record::command::Held;
+use state::task::carried::Carried;
 use state::task::failure;
 use state::task::queues::{QueueFilter, QueuePlace};
 use state::validate::{Fields, REQUEST, each, shortened};
@@ -45,10 +46,12 @@ pub fn page_size(asked: u32) -> Checked<u32> {
 
 /// The moment at which a request arrived.
 #[derive(Debug, Clone, Copy)]
-pub struct Arrival {
+pub struct Arrival<'a> {
     pub now_ms: u64,
     /// The feature level of the store, which decides between old and new defaults.
     pub level: u32,
+    /// The carried fields of the new tasks, by their place in the list of the request.
+    pub carried: &'a [Carried],
 }
 
 pub fn place(namespace: &str, queue: &str) -> Checked<(Name, Name)> {

@@ -50,7 +50,8 @@ fn create_all(
 
 /// Carried fields are among the details, and need no check of their own.
 fn details(at: Fields, task: &v1::NewTask, arrival: Arrival) -> Checked<Option<Box<Details>>> {
-    let Some(details) = Details::of(task) else {
+    let carried = arrival.carried.get(at.place()).cloned();
+    let Some(details) = Details::of(task, carried.unwrap_or_default()) else {
         return Ok(None);
     };
     if arrival.level < 5 {
@@ -116,6 +117,8 @@ pub fn new_task(at: Fields, mut task: v1::NewTask, arrival: Arrival) -> Checked<
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use prost::Message;
+    use state::task::carried::Carried;
 
     use super::*;
     use crate::convert::tests::fits;
@@ -123,6 +126,7 @@ mod tests {
     const ARRIVAL: Arrival = Arrival {
         now_ms: 0,
         level: 1,
+        carried: &[],
     };
 
     /// Every text, number and payload of the batch is as large as allowed, and one entry still holds the
@@ -131,17 +135,28 @@ mod tests {
     fn the_largest_batch_of_creates_fits_into_an_entry() {
         let bytes = BATCH_BYTES_MAX / BATCH_ITEMS_MAX;
         fits(create_batch(batch(vec![7; bytes], String::new()), ARRIVAL).unwrap());
-        let now = Arrival {
-            level: 5,
-            ..ARRIVAL
-        };
         // The number and the length of the field take five bytes.
         let mut largest = batch(Vec::new(), "s".repeat(bytes - 5));
         for task in &mut largest.tasks {
             (task.run_ms_max, task.start_by_ms) = (u64::MAX, NOT_BEFORE_AHEAD_MS_MAX);
         }
-        fits(create_batch(largest, now).unwrap());
-        assert!(create_batch(batch(vec![7; bytes], "s".into()), now).is_err());
+        let create = |batch: v1::CreateBatchRequest| {
+            let carried = batch
+                .tasks
+                .iter()
+                .map(|task| Carried::of(&task.encode_to_vec()));
+            let carried = &carried.collect::<Vec<_>>();
+            create_batch(
+                batch,
+                Arrival {
+                    level: 5,
+                    carried,
+                    ..ARRIVAL
+                },
+            )
+        };
+        fits(create(largest).unwrap());
+        assert!(create(batch(vec![7; bytes], "s".into())).is_err());
     }
 
     fn batch(payload: Vec<u8>, tracestate: String) -> v1::CreateBatchRequest {
@@ -173,13 +188,14 @@ mod tests {
 
     #[test]
     fn a_store_below_level_5_takes_a_task_without_its_trace_and_refuses_one_with_labels() {
-        let arrival = Arrival {
-            level: 4,
-            ..ARRIVAL
-        };
         let mut task = v1::NewTask {
             traceparent: "00-1-2-01".into(),
             ..v1::NewTask::default()
+        };
+        let arrival = Arrival {
+            level: 4,
+            carried: &[Carried::of(&task.encode_to_vec())],
+            ..ARRIVAL
         };
         let (_, extras) = new_task(REQUEST, task.clone(), arrival).unwrap();
         assert_eq!(extras, Extras::default());

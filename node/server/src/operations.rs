@@ -309,9 +309,15 @@ fn serve<Q: Call>(
     Box::pin(async move {
         let decoded = frames::decode::<Q>(request.clone())
             .map_err(|malformed| Problem::field("message", format!("is malformed: {malformed}")))?;
-        unknown::refuse(Q::operation().request, &request)?;
+        let operation = Q::operation();
+        let carried = unknown::read(operation.request, &request)?;
         drop(request);
-        Ok(calls.call(decoded, patience).await?.encode_to_vec())
+        let (answer, carried) = calls.call(decoded, &carried, patience).await?;
+        Ok(unknown::write(
+            operation.answer,
+            answer.encode_to_vec(),
+            &carried,
+        ))
     })
 }
 

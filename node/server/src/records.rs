@@ -265,7 +265,10 @@ fn records(response: Response) -> Answered<Records> {
 }
 
 fn outcome(response: Response) -> Answered<Result<Written, Refused>> {
-    fitting!(response.parts().0, Response::Outcome(Outcome::Written(written)) => written)
+    fitting!(response,
+        Response::Outcome(Outcome::Written(written)) => written,
+        Response::Acquired { written, .. } => Ok(written),
+    )
 }
 
 pub fn written(response: Response) -> Answered<v1::WriteResponse> {

@@ -1,36 +1,96 @@
-//! Refuses new tasks with a field that decides and that this version does not know. Protobuf would drop such a field,
-//! and the task would run without the limit that its creator has given it.
+//! Handles the fields of tasks that this version may not know, in encoded messages, since prost drops such fields. One
+//! that decides is refused: the task would run without the limit that its creator has given it. Carried ones are cut out
+//! of requests and put into answers.
+
+use std::slice;
 
 use prost::Name;
+use prost::encoding::{bytes, decode_key, decode_varint};
 use taskstore_api::v1;
 
 use super::error::Problem;
-use super::json::{Value, fields};
-use super::protocol::{self, Kind, Message};
-use state::task::carried;
+use super::protocol::{self, Field, Kind, Message};
+use state::task::carried::{self, Carried, fields};
 
-/// Looks through an encoded message, wherever it holds new tasks.
-pub fn refuse(message: &Message, encoded: &[u8]) -> Result<(), Problem> {
-    for (number, value) in fields(encoded) {
-        let mut own = message.fields.iter().filter(|field| field.within.is_none());
-        let known = own.find(|field| field.number == number);
-        match (known.map(|field| &field.kind), value) {
-            (Some(Kind::Message(inner)), Value::Bytes(bytes)) => {
-                refuse(protocol::at(*inner), bytes)?;
-            }
-            (None, _) if number < carried::FIRST && message.name == v1::NewTask::NAME => {
+/// Returns the carried fields of the new tasks in a well-formed request, by their place in its list.
+pub fn read(request: &Message, encoded: &[u8]) -> Result<Vec<Carried>, Problem> {
+    let mut found = Vec::new();
+    look(request, encoded, 0, &mut found)?;
+    Ok(found.iter().map(|task| Carried::of(task)).collect())
+}
+
+fn look(
+    message: &Message,
+    encoded: &[u8],
+    place: usize,
+    found: &mut Vec<Vec<u8>>,
+) -> Result<(), Problem> {
+    if message.name == v1::NewTask::NAME {
+        for (number, field) in fields(encoded) {
+            if number >= carried::FIRST {
+                found.resize_with(found.len().max(place + 1), Vec::new);
+                found[place].extend_from_slice(field);
+            } else if !message.fields.iter().any(|known| known.number == number) {
                 let why = format!("has the field number {number}, which needs a newer store");
                 return Err(Problem::field("task", why));
             }
-            _ => {}
+        }
+        return Ok(());
+    }
+    for (outer, inner) in messages_in(message) {
+        let items = fields(encoded).filter(|(number, _)| *number == outer.number);
+        for (index, (_, item)) in items.enumerate() {
+            // A field that is no list may come in several parts, which protobuf joins.
+            let place = if outer.is_list { index } else { place };
+            look(inner, content(item), place, found)?;
         }
     }
     Ok(())
 }
 
+/// Appends their carried fields to the tasks in an encoded answer, in order.
+pub fn write(answer: &Message, encoded: Vec<u8>, carried: &[Carried]) -> Vec<u8> {
+    match carried.iter().all(|task| task.bytes().is_empty()) {
+        true => encoded,
+        false => with_carried(answer, &encoded, &mut carried.iter()),
+    }
+}
+
+fn with_carried(message: &Message, encoded: &[u8], carried: &mut slice::Iter<Carried>) -> Vec<u8> {
+    if message.name == v1::Task::NAME {
+        return [encoded, carried.next().map_or(&[], Carried::bytes)].concat();
+    }
+    let mut out = Vec::with_capacity(encoded.len());
+    for (number, field) in fields(encoded) {
+        match messages_in(message).find(|(outer, _)| outer.number == number) {
+            Some((_, inner)) => bytes::encode(
+                number,
+                &with_carried(inner, content(field), carried),
+                &mut out,
+            ),
+            None => out.extend_from_slice(field),
+        }
+    }
+    out
+}
+
+/// Returns the fields of a message that hold messages, with those.
+fn messages_in(message: &Message) -> impl Iterator<Item = (&Field, &'static Message)> {
+    message.fields.iter().filter_map(|field| match field.kind {
+        Kind::Message(inner) => Some((field, protocol::at(inner))),
+        _ => None,
+    })
+}
+
+/// Returns what follows the key and the length of a field.
+fn content(mut field: &[u8]) -> &[u8] {
+    let _ = (decode_key(&mut field), decode_varint(&mut field));
+    field
+}
+
 #[cfg(test)]
 mod tests {
-    use prost::encoding::{bytes, uint64};
+    use prost::encoding::uint64;
 
     use super::*;
 
@@ -52,7 +112,7 @@ mod tests {
             let inner = std::mem::take(&mut encoded);
             bytes::encode(number, &inner, &mut encoded);
         }
-        refuse(protocol::message(request), &encoded).is_err()
+        read(protocol::message(request), &encoded).is_err()
     }
 
     #[test]

@@ -4,44 +4,47 @@
 use bytes::Bytes;
 use taskstore_api::v1;
 
+use super::old;
 use super::request::*;
 use state::access::Caller;
-use state::command::{Command, Outcome, QueueStats, Rejection, TaskState, TaskView};
+use state::command::{Claimed, Command, Outcome, Rejection, TaskState};
 use state::encoded::Encoded;
-use state::id::Key;
-use state::record::command::{Condition, Effect, Record, Write};
+use state::id::{Key, Token};
+use state::old::answers::{Counters, TaskView};
+use state::record::command::{Condition, Effect, Record, Write, Written};
 use state::record::effects::Delete;
-use state::task::queues::{QueueFilter, QueuePage, QueuePlace, QueueView};
+use state::task::carried::Carried;
+use state::task::queues::{QueueFilter, QueuePlace};
+use state::task::read::Page;
+use state::task::show::Shown;
 use state::testing::golden::Golden;
 use state::testing::{claim_of, id, name};
 
-fn task() -> TaskWithPayload {
-    TaskWithPayload {
-        task: TaskView {
-            seq: 1,
-            namespace: name("ns"),
-            queue: name("q"),
-            id: id("t1"),
-            kind: "mail".into(),
-            content_type: "text/plain".into(),
-            priority: 2,
-            not_before_ms: 3,
-            lease_ms: 4,
-            attempts_max: 5,
-            state: TaskState::Running,
-            attempts: 6,
-            abandonments: 7,
-            created_ms: 8,
-            finished_ms: 9,
-            token: 10,
-            result: Bytes::from_static(b"r"),
-            error: "e".into(),
-            payload_bytes: 11,
-            payload_hash: [12; 16],
-            revision: 13,
-        },
-        payload: Bytes::from_static(b"p"),
-    }
+fn task() -> old::Task {
+    let view = TaskView {
+        seq: 1,
+        namespace: name("ns"),
+        queue: name("q"),
+        id: id("t1"),
+        kind: "mail".into(),
+        content_type: "text/plain".into(),
+        priority: 2,
+        not_before_ms: 3,
+        lease_ms: 4,
+        attempts_max: 5,
+        state: TaskState::Running,
+        attempts: 6,
+        abandonments: 7,
+        created_ms: 8,
+        finished_ms: 9,
+        token: 10,
+        result: Bytes::from_static(b"r"),
+        error: "e".into(),
+        payload_bytes: 11,
+        payload_hash: [12; 16],
+        revision: 13,
+    };
+    (view, Bytes::from_static(b"p"))
 }
 
 fn requests(golden: &mut Golden) {
@@ -83,37 +86,21 @@ fn requests(golden: &mut Golden) {
 fn answers(golden: &mut Golden) {
     let mut ok = |what: &str, response| golden.line(what, Ok::<Response, Error>(response));
     ok("answer/outcome", Response::Outcome(Outcome::Done));
-    let claimed = ClaimedTask {
+    let claimed = Claimed {
         task: task(),
-        token: 2,
+        token: Token(2),
         lease_ms: 3,
     };
-    ok("answer/claimed", Response::Claimed(vec![claimed]));
-    ok("answer/task", Response::Task(task()));
+    ok("answer/claimed", Response::OldClaimed(vec![claimed]));
+    ok("answer/task", Response::OldTask(Box::new(task())));
     let page = Page {
         tasks: vec![task()],
         next_after_seq: 1,
         revision: 2,
     };
-    ok("answer/page", Response::Page(page));
-    let stats = QueueStats {
-        scheduled: 1,
-        available: 2,
-        running: 3,
-        retryable: 4,
-        completed: 5,
-        discarded: 6,
-        created_total: 7,
-        completed_total: 8,
-        failed_total: 9,
-        abandoned_total: 10,
-        discarded_total: 11,
-        payload_bytes: 12,
-        oldest_available_ms: 13,
-        cancelled: 0,
-        pending: 0,
-    };
-    ok("answer/queue_stats", Response::QueueStats(stats));
+    ok("answer/page", Response::OldPage(page));
+    let stats = Counters([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13]);
+    ok("answer/queue_stats", Response::OldStats(stats));
 }
 
 fn errors(golden: &mut Golden) {
@@ -201,8 +188,7 @@ fn records(golden: &mut Golden) {
 /// What starts at feature level 2.
 fn of_level_2(golden: &mut Golden) {
     let ok = Ok::<Response, Error>;
-    let (stats, cancelled) = (QueueStats::default(), 14);
-    let counts = Response::QueueCounts { stats, cancelled };
+    let counts = Response::OldCounts(Counters::default(), 14);
     golden.line("2/answer/queue_counts", ok(counts));
     let place = QueuePlace {
         namespace: "ns".into(),
@@ -220,25 +206,9 @@ fn of_level_2(golden: &mut Golden) {
     };
     golden.line("2/request/list_queues", Request::ListQueues(list));
     golden.line("2/request/list_members", Request::ListMembers);
-    let view = QueueView {
-        namespace: name("ns"),
-        queue: name("q"),
-        stats: QueueStats::default(),
-        cancelled: 14,
-    };
-    let page = QueuePage {
-        queues: vec![view],
-        next: Some(place),
-    };
-    let sample = Sample {
-        ago_ms: 1,
-        available: 2,
-        created_total: 3,
-        completed_total: 4,
-        failed_total: 5,
-    };
-    let recent = vec![vec![sample]];
-    golden.line("2/answer/queues", ok(Response::Queues(page, recent)));
+    let queues = vec![("ns".into(), "q".into(), Counters::default(), 14)];
+    let queues = Response::OldQueues(queues, Some(place), vec![vec![[1, 2, 3, 4, 5]]]);
+    golden.line("2/answer/queues", ok(queues));
     let said = MemberFacts {
         leads: true,
         ready: true,
@@ -270,10 +240,8 @@ fn of_level_3(golden: &mut Golden) {
         ..v1::Queue::default()
     };
     golden.line("3/answer/queue", ok(Response::Queue(Encoded(queue))));
-    let more = Response::More {
-        of: Box::new(Response::Task(task())),
-        more: vec![Bytes::from_static(&[1, 2])],
-    };
+    let first = Box::new(Response::OldTask(Box::new(task())));
+    let more = Response::More(first, vec![Bytes::from_static(&[1, 2])]);
     golden.line("3/answer/more", ok(more));
     golden.line("3/request/tell_time", Request::TellTime);
     golden.line("3/answer/time", ok(Response::Time { unix_ms: 300 }));
@@ -304,6 +272,46 @@ fn of_level_5(golden: &mut Golden) {
     golden.line("5/request/list_labelled", labelled);
     let called = Request::ListMembers.called_by(Caller::Token("t".into()));
     golden.line("5/request/called", called);
+    let ok = Ok::<Response, Error>;
+    let shown = Shown {
+        seq: 1,
+        task: v1::Task {
+            id: "t1".into(),
+            ..v1::Task::default()
+        },
+        carried: Carried::of(b"\xa2\x06\x01t"),
+    };
+    let claimed = Claimed {
+        task: shown.clone(),
+        token: Token(2),
+        lease_ms: 3,
+    };
+    golden.line("5/answer/claimed", ok(Response::Claimed(vec![claimed])));
+    golden.line("5/answer/task", ok(Response::Task(Box::new(shown.clone()))));
+    let page = Page {
+        tasks: vec![shown],
+        next_after_seq: 1,
+        revision: 2,
+    };
+    golden.line("5/answer/page", ok(Response::Page(page)));
+    golden.line(
+        "5/answer/queues",
+        ok(Response::Queues(Encoded::default(), None)),
+    );
+    golden.line("5/answer/acquired", ok(acquired()));
+}
+
+fn acquired() -> Response {
+    let written = Written {
+        done: true,
+        revision: 1,
+        added: Vec::new(),
+        found: Vec::new(),
+    };
+    Response::Acquired {
+        written,
+        lease_ms: 2,
+    }
 }
 
 #[test]
@@ -317,4 +325,154 @@ fn forwarded_requests_and_their_answers_keep_their_bytes() {
     of_level_3(&mut golden);
     of_level_5(&mut golden);
     golden.check(include_str!("golden.txt"));
+}
+
+/// Checks that an answer has this old form at a level, and that it is read back from it.
+fn is_translated(new: Response, level: u32, old: Response) {
+    assert_eq!(old::at_level(new.clone(), level), old);
+    assert_eq!(old::read(old), Ok(new));
+}
+
+fn more(first: Response, rest: impl prost::Message) -> Response {
+    Response::More(Box::new(first), vec![rest.encode_to_vec().into()])
+}
+
+#[test]
+fn a_task_has_its_old_forms_below_level_5() {
+    let (view, payload) = task();
+    let old = (
+        TaskView {
+            payload_hash: [0; 16],
+            ..view
+        },
+        payload.clone(),
+    );
+    let rest = v1::Task {
+        group: "g".into(),
+        ..v1::Task::default()
+    };
+    let shown = |rest: &v1::Task| Shown {
+        seq: 1,
+        task: v1::Task {
+            namespace: "ns".into(),
+            queue: "q".into(),
+            id: "t1".into(),
+            kind: "mail".into(),
+            content_type: "text/plain".into(),
+            priority: 2,
+            not_before_ms: 3,
+            lease_ms: 4,
+            attempts_max: 5,
+            state: v1::TaskState::Running.into(),
+            attempts: 6,
+            abandonments: 7,
+            created_ms: 8,
+            finished_ms: 9,
+            lease_token: 10,
+            result: "r".into(),
+            error: "e".into(),
+            payload_bytes: 11,
+            revision: 13,
+            payload: payload.clone(),
+            ..rest.clone()
+        },
+        carried: Carried::default(),
+    };
+    let first = Response::OldTask(Box::new(old.clone()));
+    let plain = Response::Task(Box::new(shown(&v1::Task::default())));
+    is_translated(plain.clone(), 4, first.clone());
+    is_translated(plain.clone(), 5, plain);
+    let grouped = Response::Task(Box::new(shown(&rest)));
+    assert_eq!(old::at_level(grouped.clone(), 2), first, "nothing later");
+    is_translated(grouped, 3, more(first, rest.clone()));
+
+    let page = Page {
+        tasks: vec![shown(&rest)],
+        next_after_seq: 1,
+        revision: 2,
+    };
+    let first = Response::OldPage(page.clone().with(|_| old.clone()));
+    is_translated(Response::Page(page), 4, more(first, rest.clone()));
+
+    let claimed = Claimed {
+        task: shown(&rest),
+        token: Token(2),
+        lease_ms: 3,
+    };
+    let first = Response::OldClaimed(vec![claimed.clone().with(|_| old)]);
+    let rest = v1::ClaimedTask {
+        task: Some(rest),
+        ..Default::default()
+    };
+    is_translated(Response::Claimed(vec![claimed]), 4, more(first, rest));
+}
+
+#[test]
+fn queues_and_acquired_records_have_their_old_forms_below_level_5() {
+    let counters = Counters([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13]);
+    let stats = |cancelled, pending| {
+        Some(v1::QueueStatsResponse {
+            scheduled: 1,
+            available: 2,
+            running: 3,
+            retryable: 4,
+            completed: 5,
+            discarded: 6,
+            created_total: 7,
+            completed_total: 8,
+            failed_total: 9,
+            abandoned_total: 10,
+            discarded_total: 11,
+            payload_bytes: 12,
+            oldest_available_ms: 13,
+            cancelled,
+            pending,
+        })
+    };
+    let queue = |stats| {
+        Response::Queue(Encoded(v1::Queue {
+            stats,
+            ..Default::default()
+        }))
+    };
+    is_translated(queue(stats(0, 0)), 1, Response::OldStats(counters));
+    is_translated(queue(stats(14, 0)), 2, Response::OldCounts(counters, 14));
+    is_translated(queue(stats(14, 15)), 3, queue(stats(14, 15)));
+
+    let rest = v1::ListedQueue {
+        paused: true,
+        stats: Some(v1::QueueStatsResponse {
+            pending: 15,
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    let listed = v1::ListedQueue {
+        namespace: "ns".into(),
+        queue: "q".into(),
+        stats: stats(14, 15),
+        recent: vec![v1::QueueSample {
+            ago_ms: 1,
+            available: 2,
+            created_total: 3,
+            completed_total: 4,
+            failed_total: 5,
+        }],
+        ..rest.clone()
+    };
+    let page = v1::ListQueuesResponse {
+        queues: vec![listed],
+        ..Default::default()
+    };
+    let old = vec![("ns".into(), "q".into(), counters, 14)];
+    let first = Response::OldQueues(old, None, vec![vec![[1, 2, 3, 4, 5]]]);
+    is_translated(Response::Queues(Encoded(page), None), 4, more(first, rest));
+
+    let first = old::at_level(acquired(), 2);
+    assert!(matches!(first, Response::Outcome(Outcome::Written(Ok(_)))));
+    let rest = v1::RecordAcquired {
+        lease_token: 1,
+        lease_ms: 2,
+    };
+    is_translated(acquired(), 3, more(first, rest));
 }

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
-use super::request::{Error, List, Page, Request, Response, UnavailableCause};
-use super::{Miss, Origin, Service, unavailable};
+use super::request::{Error, List, Request, Response, UnavailableCause};
+use super::{Miss, Origin, Service, old, unavailable};
 use limits::FRAME_BYTES_MAX;
 use raft::consensus::Role;
 use raft::transport::peers::ForwardError;
@@ -49,11 +49,11 @@ impl Service {
             with_payload: false,
         });
         let answer = self.find_leader(read, deadline).await?;
-        let Response::Page(Page { revision, .. }) = answer else {
+        let Response::Page(page) = answer else {
             let reason = "the leader's answer does not fit the request";
             return Err(unavailable(UnavailableCause::NotReady, reason));
         };
-        self.waits.applied(revision, deadline).await
+        self.waits.applied(page.revision, deadline).await
     }
 
     /// Serves the request here or forwards it, and retries while no leader answers.
@@ -134,8 +134,7 @@ impl Service {
                 Some(_) => self.write(&called(command.clone(), by), deadline).await,
             },
             Request::Claim { claim, wait_ms } => {
-                let claimed = self.claim(claim.clone(), *wait_ms, deadline).await?;
-                return Ok(self.with_more(claimed));
+                return self.claim(claim.clone(), *wait_ms, deadline).await;
             }
             Request::WriteRecords { write, wait_ms } => {
                 return self.write_records(write, *wait_ms, by, deadline).await;
@@ -156,7 +155,7 @@ impl Service {
             Request::WriteEach(commands) => return self.write_each(commands, by, deadline).await,
             _ => {
                 self.confirm(deadline).await?;
-                return Ok(self.with_more(self.read(whole).await?));
+                return self.read(whole).await;
             }
         };
         outcome.map(Response::Outcome)
@@ -201,13 +200,11 @@ impl Service {
             Err(ForwardError::Unknown(reason)) => return Err(Miss::Unknown(reason)),
         };
         match postcard::from_bytes::<Result<Response, Error>>(&answer) {
-            Ok(Ok(response)) => Ok(response),
+            Ok(Ok(response)) => old::read(response).map_err(not_understood),
             Ok(Err(Error::Unavailable { .. })) => Err(Miss::NotHere),
             Ok(Err(Error::OutcomeUnknown { reason })) => Err(Miss::Unknown(reason)),
             Ok(Err(error)) => Err(Miss::Final(error)),
-            Err(error) => Err(Miss::Unknown(format!(
-                "the leader's answer was not understood: {error}"
-            ))),
+            Err(error) => Err(not_understood(error)),
         }
     }
 
@@ -228,6 +225,7 @@ impl Service {
                 Err(unavailable(UnavailableCause::NotReady, &reason))
             }
         };
+        let answer = answer.map(|response| old::at_level(response, self.gate.level()));
         let encode = |answer: &Result<Response, Error>| {
             postcard::to_stdvec(answer).expect("an answer of plain values always encodes")
         };
@@ -239,6 +237,10 @@ impl Service {
         }
         Bytes::from(body)
     }
+}
+
+fn not_understood(error: impl std::fmt::Display) -> Miss {
+    Miss::Unknown(format!("the leader's answer was not understood: {error}"))
 }
 
 /// Lets apply look what the caller may do, where its rules do not cover all that the command may be about.

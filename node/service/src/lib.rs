@@ -16,7 +16,7 @@ pub mod level;
 mod long_load;
 mod members;
 pub mod metrics;
-mod more;
+pub mod old;
 pub mod proposer;
 mod reads;
 pub mod recent;

@@ -12,9 +12,9 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge as AnyGauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
+use taskstore_api::v1::ListedQueue;
 
 use self::queues::Queues;
-use state::task::queues::QueueView;
 
 pub type Gauge = AnyGauge<u64, AtomicU64>;
 
@@ -138,7 +138,7 @@ impl Metrics {
 
     /// Sets the queues that have metrics of their own. Only the leader names any: all members have the same
     /// queues, and sums over members would count each of them several times.
-    pub fn set_queues(&self, queues: Vec<QueueView>) {
+    pub fn set_queues(&self, queues: Vec<ListedQueue>) {
         self.queues.set(queues);
     }
 
@@ -154,8 +154,6 @@ impl Metrics {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use state::command::QueueStats;
-    use state::testing::name;
 
     #[test]
     fn the_text_names_operations_codes_and_states() {
@@ -187,12 +185,7 @@ mod tests {
         let metrics = Metrics::default();
         metrics.answered("create", "OK", Duration::from_millis(3));
         metrics.set_tasks("available", 7);
-        metrics.set_queues(vec![QueueView {
-            namespace: name("shop"),
-            queue: name("mail"),
-            stats: QueueStats::default(),
-            cancelled: 0,
-        }]);
+        metrics.set_queues(vec![ListedQueue::default()]);
         let told = metrics.text();
         let chart = concat!(env!("CARGO_MANIFEST_DIR"), "/../../charts/taskstore");
         for (file, least) in [

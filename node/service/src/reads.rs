@@ -1,5 +1,6 @@
 //! Reads the rows and payloads of this member.
 
+use std::slice;
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -7,14 +8,14 @@ use taskstore_api::v1;
 
 use super::clock::now_ms;
 use super::records::get_records;
-use super::request::{
-    Error, List, ListQueues, Page, Request, Response, TaskWithPayload, UnavailableCause,
-};
+use super::request::{Error, List, ListQueues, Request, Response, UnavailableCause};
 use super::{Miss, Service, unavailable};
 use state::State;
 use state::access::Right;
-use state::command::{Rejection, TaskView};
+use state::command::Rejection;
 use state::encoded::Encoded;
+use state::task::queues::QueuePage;
+use state::task::show::Shown;
 
 impl Service {
     /// Reads the rows of this member.
@@ -26,55 +27,40 @@ impl Service {
                 id,
                 with_payload,
             } => {
-                let task = self.state.read(|state| {
+                let shown = self.state.read(|state| {
                     state.check_task(by, Right::Read, namespace, id).ok()?;
-                    let mut task = state.get(namespace, id)?;
-                    if !with_payload {
-                        task.result.clear();
-                    }
-                    Some(task)
+                    state.get(namespace, id)
                 });
                 let missing =
                     Miss::Final(Error::Rejected(Rejection::TaskNotFound { id: id.clone() }));
-                let task = vec![task.ok_or(missing)?];
-                let mut tasks = self.attach(task, *with_payload).await?;
-                Ok(Response::Task(tasks.remove(0)))
+                let mut shown = Box::new(shown.ok_or(missing)?);
+                match with_payload {
+                    true => self.attach(slice::from_mut(&mut shown)).await?,
+                    false => shown.task.result.clear(),
+                }
+                Ok(Response::Task(shown))
             }
-            Request::List(list) => Ok(Response::Page(self.page(list, &[]).await?)),
-            Request::ListLabelled(list, labels) => {
-                Ok(Response::Page(self.page(list, labels).await?))
-            }
-            Request::QueueStats { namespace, queue } => {
-                let (stats, level) = self.state.read(|state| {
-                    let stats = state.queue_stats(namespace, queue, now_ms());
-                    (stats.unwrap_or_default(), state.feature_level())
-                });
-                let cancelled = stats.cancelled;
-                Ok(match level {
-                    ..2 => Response::QueueStats(stats),
-                    2 => Response::QueueCounts { stats, cancelled },
-                    3.. => Response::Queue(Encoded(v1::Queue {
-                        stats: Some(stats.into()),
-                        ..v1::Queue::default()
-                    })),
-                })
-            }
+            Request::List(list) => self.page(list, &[]).await,
+            Request::ListLabelled(list, labels) => self.page(list, labels).await,
             Request::ListQueues(ListQueues {
                 filter,
                 from,
                 page_size,
                 with_recent,
             }) => {
-                let page = self.state.read(|state| {
+                let QueuePage { mut queues, next } = self.state.read(|state| {
                     state.list_queues(by, filter, from, *page_size as usize, now_ms())
                 });
-                let recent = match with_recent {
-                    true => self.recent.of(&page.queues),
-                    false => Vec::new(),
+                if *with_recent {
+                    self.recent.fill(&mut queues);
+                }
+                let page = v1::ListQueuesResponse {
+                    queues,
+                    ..v1::ListQueuesResponse::default()
                 };
-                Ok(Response::Queues(page, recent))
+                Ok(Response::Queues(Encoded(page), next))
             }
-            Request::GetQueue { namespace, queue } => {
+            Request::GetQueue { namespace, queue } | Request::QueueStats { namespace, queue } => {
                 let queue = self
                     .state
                     .read(|state| state.queue(namespace, queue, now_ms()));
@@ -112,28 +98,20 @@ impl Service {
         }
     }
 
-    async fn page(&self, list: &List, labels: &[String]) -> Result<Page, Miss> {
-        let (page, revision) = self.state.read(|state| {
-            let page = state.list(
-                (&list.namespace, &list.queue),
-                &list.states,
-                labels,
-                list.after_seq,
-                list.page_size as usize,
-                list.with_payload,
-            );
-            (page, state.revision())
-        });
-        Ok(Page {
-            tasks: self.attach(page.tasks, list.with_payload).await?,
-            next_after_seq: page.next_after_seq,
-            revision,
-        })
+    async fn page(&self, list: &List, labels: &[String]) -> Result<Response, Miss> {
+        let (place, size) = ((&list.namespace, &list.queue), list.page_size as usize);
+        let (after, full) = (list.after_seq, list.with_payload);
+        let read = |state: &State| state.list(place, &list.states, labels, after, size, full);
+        let mut page = self.state.read(read);
+        if full {
+            self.attach(&mut page.tasks).await?;
+        }
+        Ok(Response::Page(page))
     }
 
     pub(super) async fn payloads<'a>(
         &self,
-        tasks: impl ExactSizeIterator<Item = &'a TaskView>,
+        tasks: impl ExactSizeIterator<Item = &'a Shown>,
     ) -> Result<Vec<Option<Bytes>>, Miss> {
         self.state.payloads(tasks).await.map_err(|error| {
             tracing::warn!(%error, "payloads cannot be read");
@@ -146,27 +124,15 @@ impl Service {
 
     /// Adds the payloads to the tasks. A task without a payload was finished meanwhile and is read again, so
     /// that an unfinished task never comes without its payload.
-    async fn attach(
-        &self,
-        tasks: Vec<TaskView>,
-        with_payload: bool,
-    ) -> Result<Vec<TaskWithPayload>, Miss> {
-        let payloads = match with_payload {
-            true => self.payloads(tasks.iter()).await?,
-            false => vec![None; tasks.len()],
-        };
-        let attach = |(mut task, payload): (TaskView, Option<Bytes>)| {
-            if with_payload && payload.is_none() {
-                let now = self
-                    .state
-                    .read(|state| state.get(&task.namespace, &task.id));
-                task = now.filter(|now| now.seq == task.seq).unwrap_or(task);
+    async fn attach(&self, tasks: &mut [Shown]) -> Result<(), Miss> {
+        let payloads = self.payloads(tasks.iter()).await?;
+        for (shown, payload) in tasks.iter_mut().zip(payloads) {
+            if let Some(payload) = payload {
+                shown.task.payload = payload;
+            } else if let Some(now) = self.state.read(|state| state.get_again(shown.seq)) {
+                *shown = now;
             }
-            TaskWithPayload {
-                task,
-                payload: payload.unwrap_or_default(),
-            }
-        };
-        Ok(tasks.into_iter().zip(payloads).map(attach).collect())
+        }
+        Ok(())
     }
 }

@@ -5,33 +5,32 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
+use taskstore_api::v1::{ListedQueue, QueueSample, QueueStatsResponse};
+
 use super::clock::now_ms;
-use super::request::Sample;
 use limits::{QUEUES_MEASURED_MAX, QUEUES_SAMPLES_MAX};
-use state::command::QueueStats;
-use state::id::Name;
-use state::task::queues::{QueueView, Survey};
+use state::task::queues::Survey;
 use storage::store::Store;
 
 /// Time between two samples.
 const EVERY: Duration = Duration::from_secs(15);
 
 /// The counters of single queues at one moment, by namespace and name.
-type Counters = HashMap<(Name, Name), QueueStats>;
+type Counters = HashMap<(String, String), QueueStatsResponse>;
 
 /// The samples, oldest first.
 #[derive(Default)]
 pub struct Recent(Mutex<VecDeque<(Instant, Counters)>>);
 
 impl Recent {
-    /// Returns the samples of these queues, in their order.
-    pub fn of(&self, queues: &[QueueView]) -> Vec<Vec<Sample>> {
+    /// Gives each of these queues its samples.
+    pub fn fill(&self, queues: &mut [ListedQueue]) {
         let kept = self.kept();
-        let of_queue = |view: &QueueView| {
-            let key = (view.namespace.clone(), view.queue.clone());
+        for queue in queues {
+            let key = (queue.namespace.clone(), queue.queue.clone());
             let samples = kept.iter().filter_map(|(at, counters)| {
                 let stats = counters.get(&key)?;
-                Some(Sample {
+                Some(QueueSample {
                     ago_ms: at.elapsed().as_millis() as u64,
                     available: stats.available,
                     created_total: stats.created_total,
@@ -39,14 +38,13 @@ impl Recent {
                     failed_total: stats.failed_total,
                 })
             });
-            samples.collect()
-        };
-        queues.iter().map(of_queue).collect()
+            queue.recent = samples.collect();
+        }
     }
 
-    fn add(&self, views: Vec<QueueView>) {
-        let views = views.into_iter();
-        let counters = views.map(|view| ((view.namespace, view.queue), view.stats));
+    fn add(&self, queues: Vec<ListedQueue>) {
+        let queues = queues.into_iter();
+        let counters = queues.filter_map(|one| Some(((one.namespace, one.queue), one.stats?)));
         let mut kept = self.kept();
         if kept.len() == QUEUES_SAMPLES_MAX {
             kept.pop_front();
@@ -64,8 +62,8 @@ pub async fn run(recent: Weak<Recent>, state: Weak<Store>) {
     while let (Some(recent), Some(state)) = (recent.upgrade(), state.upgrade()) {
         // A survey of many queues takes long enough to hold up requests.
         let surveyed = tokio::task::spawn_blocking(move || survey(&state).1);
-        if let Ok(views) = surveyed.await {
-            recent.add(views);
+        if let Ok(queues) = surveyed.await {
+            recent.add(queues);
         }
         drop(recent);
         tokio::time::sleep(EVERY).await;
@@ -73,29 +71,32 @@ pub async fn run(recent: Weak<Recent>, state: Weak<Store>) {
 }
 
 /// Looks at all queues, and returns those that a person should look at.
-pub fn survey(state: &Store) -> (Survey, Vec<QueueView>) {
+pub fn survey(state: &Store) -> (Survey, Vec<ListedQueue>) {
     let (mut survey, now_ms) = (Survey::default(), now_ms());
     while state.read(|state| state.survey(&mut survey, now_ms)) {}
-    let chosen = survey.choose(QUEUES_MEASURED_MAX);
-    let views = state.read(|state| state.queue_views(&chosen, now_ms));
-    (survey, views)
+    let chosen = survey.choose(QUEUES_MEASURED_MAX).into_iter();
+    let queues = state.read(|state| {
+        chosen
+            .filter_map(|id| state.listed_queue(id, now_ms))
+            .collect()
+    });
+    (survey, queues)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use state::testing::name;
 
-    fn view(queue: &str, available: u64) -> QueueView {
-        let stats = QueueStats {
+    fn view(queue: &str, available: u64) -> ListedQueue {
+        let stats = QueueStatsResponse {
             available,
-            ..QueueStats::default()
+            ..QueueStatsResponse::default()
         };
-        QueueView {
-            namespace: name("ns"),
-            queue: name(queue),
-            stats,
-            cancelled: 0,
+        ListedQueue {
+            namespace: "ns".into(),
+            queue: queue.into(),
+            stats: Some(stats),
+            ..ListedQueue::default()
         }
     }
 
@@ -106,7 +107,9 @@ mod tests {
         for available in 0..(QUEUES_SAMPLES_MAX + more) as u64 {
             recent.add(vec![view("mail", available)]);
         }
-        let kept = recent.of(&[view("quiet", 0), view("mail", 0)]);
+        let mut queues = [view("quiet", 0), view("mail", 0)];
+        recent.fill(&mut queues);
+        let kept = queues.map(|queue| queue.recent);
         assert!(kept[0].is_empty(), "nothing was noted of it");
         assert_eq!(kept[1].len(), QUEUES_SAMPLES_MAX);
         assert_eq!(kept[1][0].available, more as u64, "the oldest comes first");

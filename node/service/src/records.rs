@@ -2,11 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use taskstore_api::v1;
-
 use super::leading::called;
 use super::waits::Turn;
-use super::{Miss, Service, more};
+use super::{Miss, Service};
 use crate::request::{Error, Here, ListRecords, Records, Request, Response};
 use limits::WRITE_BYTES_MAX;
 use state::State;
@@ -36,17 +34,18 @@ impl Service {
                     let found = match min_revision {
                         Some(min_revision) => {
                             self.waits.applied(min_revision, deadline).await?;
-                            let found = self.read(&read).await.map_err(Miss::into_error)?;
-                            self.with_more(found)
+                            self.read(&read).await.map_err(Miss::into_error)?
                         }
                         None => {
                             let read = Request::clone(&read);
                             self.find_leader(read, deadline).await?
                         }
                     };
-                    match found.task() {
-                        Some(found) if found.task.finished_ms == 0 && Instant::now() < until => {
-                            self.waits.finished(&found.task, until).await?;
+                    match &found {
+                        Response::Task(found)
+                            if found.task.finished_ms == 0 && Instant::now() < until =>
+                        {
+                            self.waits.finished(found, until).await?;
                         }
                         _ => return Ok(found),
                     }
@@ -103,21 +102,12 @@ impl Service {
     /// Adds what is left of the lease to the outcome of a write that only acquires a record. A copy of an earlier write
     /// finds less left than it asks for, or nothing.
     fn acquired(&self, write: &Write, outcome: Outcome) -> Response {
-        let ([Effect::Acquire(acquire)], Outcome::Written(Ok(written))) =
-            (&write.effects[..], &outcome)
-        else {
-            return Response::Outcome(outcome);
-        };
-        if !written.done || self.gate.level() < more::LEVEL {
-            return Response::Outcome(outcome);
-        }
-        let acquired = v1::RecordAcquired {
-            lease_token: written.revision,
-            lease_ms: self.lease_left(&write.namespace, &acquire.key, written.revision),
-        };
-        Response::More {
-            of: Box::new(Response::Outcome(outcome)),
-            more: vec![more::encoded(&acquired)],
+        match (&write.effects[..], outcome) {
+            ([Effect::Acquire(acquire)], Outcome::Written(Ok(written))) if written.done => {
+                let lease_ms = self.lease_left(&write.namespace, &acquire.key, written.revision);
+                Response::Acquired { written, lease_ms }
+            }
+            (_, outcome) => Response::Outcome(outcome),
         }
     }
 

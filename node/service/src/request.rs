@@ -5,13 +5,18 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use taskstore_api::v1;
 
+use super::old;
 use state::access::Caller;
-use state::command::{Claim, Command, Outcome, QueueStats, Rejection, TaskState, TaskView};
+use state::command::{Claim, Claimed, Command, Outcome, Rejection, TaskState};
 use state::encoded::Encoded;
 use state::id::{Key, Name, TaskId};
-use state::record::command::{Changes, Record, Write};
+use state::old::answers::Counters;
+use state::record::command::{Changes, Record, Write, Written};
 use state::schedule::row::ScheduleRow;
-use state::task::queues::{QueueFilter, QueuePage, QueuePlace};
+use state::task::carried::Carried;
+use state::task::queues::{QueueFilter, QueuePlace};
+use state::task::read::Page;
+use state::task::show::Shown;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Request {
@@ -189,35 +194,53 @@ pub struct List {
     pub with_payload: bool,
 }
 
+/// The service answers with none of the variants `Old…` and `More`: `old.rs` makes and reads them.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Response {
     Outcome(Outcome),
-    Claimed(Vec<ClaimedTask>),
-    Task(TaskWithPayload),
-    Page(Page),
-    QueueStats(QueueStats),
-    /// The same with what feature level 2 has added.
-    QueueCounts {
-        stats: QueueStats,
-        cancelled: u64,
-    },
+    OldClaimed(Vec<Claimed<old::Task>>),
+    OldTask(Box<old::Task>),
+    OldPage(Page<old::Task>),
+    OldStats(Counters),
+    /// The same with the number of cancelled tasks.
+    OldCounts(Counters, u64),
     Records(Records),
     Changes(Changes),
     /// The outcome of each command of a `WriteEach`.
     Outcomes(Vec<Outcome>),
-    /// A page, and for each of its queues the last minutes, if they were asked for.
-    Queues(QueuePage, Vec<Vec<Sample>>),
+    OldQueues(Vec<old::Queue>, Option<QueuePlace>, Vec<Vec<old::Sample>>),
     Members(Vec<MemberView>),
     Queue(Encoded<v1::Queue>),
-    /// An answer, and for each of its items an encoded message with what later feature levels have added.
-    More {
-        of: Box<Response>,
-        more: Vec<Bytes>,
-    },
+    /// An answer, and for each of its items an encoded message with the fields that came after level 1.
+    More(Box<Response>, Vec<Bytes>),
     Schedules(Schedules),
     Time {
         unix_ms: u64,
     },
+    // Between members from feature level 5 on:
+    Claimed(Vec<Claimed<Shown>>),
+    Task(Box<Shown>),
+    Page(Page),
+    /// A page without its token, and where the next page begins.
+    Queues(Encoded<v1::ListQueuesResponse>, Option<QueuePlace>),
+    /// A write that has only acquired a record, and what is left of the lease.
+    Acquired {
+        written: Written,
+        lease_ms: u64,
+    },
+}
+
+impl Response {
+    /// Returns the carried fields of each task in the answer, in order.
+    pub fn carried(&self) -> Vec<Carried> {
+        let of = |shown: &Shown| shown.carried.clone();
+        match self {
+            Response::Claimed(tasks) => tasks.iter().map(|one| of(&one.task)).collect(),
+            Response::Task(task) => vec![of(task)],
+            Response::Page(page) => page.tasks.iter().map(of).collect(),
+            _ => Vec::new(),
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -234,16 +257,6 @@ pub struct MemberView {
     pub is_voter: bool,
     /// `None` if the member did not answer.
     pub said: Option<MemberFacts>,
-}
-
-/// The counters of a queue a short time ago.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Sample {
-    pub ago_ms: u64,
-    pub available: u64,
-    pub created_total: u64,
-    pub completed_total: u64,
-    pub failed_total: u64,
 }
 
 /// What a member says about itself.
@@ -265,28 +278,6 @@ pub struct Records {
     pub records: Vec<Record>,
     /// Whether further records follow on the next page.
     pub more: bool,
-    pub revision: u64,
-}
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct ClaimedTask {
-    pub task: TaskWithPayload,
-    pub token: u64,
-    pub lease_ms: u64,
-}
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct TaskWithPayload {
-    pub task: TaskView,
-    /// Empty if it was not asked for, or if the task is finished.
-    pub payload: Bytes,
-}
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Page {
-    pub tasks: Vec<TaskWithPayload>,
-    /// The `after_seq` for the next page. 0 on the last page.
-    pub next_after_seq: u64,
     pub revision: u64,
 }
 

@@ -22,6 +22,7 @@ use state::creates;
 use state::id::{Name, TaskId};
 use state::schedule::command::{Change, Tick};
 use state::schedule::row::ScheduleRow;
+use state::task::carried::Carried;
 use state::task::details::Details;
 
 /// Shortest pause between two looks at the schedules, so that many ticks share one entry.
@@ -183,7 +184,7 @@ fn queue_of(schedule: &v1::Schedule) -> Name {
 
 fn task_of(schedule: v1::Schedule, id: TaskId) -> (NewTask, Extras) {
     let template = schedule.task.unwrap_or_default();
-    let details = Details::of(&template);
+    let details = Details::of(&template, Carried::of(&template.encode_to_vec()));
     creates::of_message(id, template, details)
 }
 

@@ -10,9 +10,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
 use super::claims::Granted;
-use super::request::{
-    ChangesAfter, ClaimedTask, Error, Here, List, Page, Request, Response, UnavailableCause,
-};
+use super::request::{ChangesAfter, Error, Here, List, Request, Response, UnavailableCause};
 use super::{Miss, Origin, Service};
 use crate::metrics::Metrics;
 use limits::{
@@ -24,13 +22,16 @@ use raft::testing::cluster::{Above, ClusterOf, id};
 use raft::transport::peers::Peers;
 use raft::transport::wire::Facts;
 use state::command::{
-    Act, Action, Claim, Command, Create, Filter, Lease, NewTask, Outcome, Rejection, Settle,
-    SettleAction, Target, TaskState, TaskView,
+    Act, Action, Claim, Claimed, Command, Create, CreateTasks, Extras, Filter, Lease, NewTask,
+    Outcome, Rejection, Settle, SettleAction, Target, TaskState,
 };
 use state::id::{Key, Name, TaskId, Token};
 use state::record::command::{Effect, Held};
 use state::record::effects::{Acquire, ExtendLease};
+use state::task::read::Page;
+use state::task::show::Shown;
 use state::testing::records::write;
+use state::testing::{details_of, task};
 use storage::store::Store;
 
 pub type Cluster = ClusterOf<Service>;
@@ -96,11 +97,11 @@ fn claim(claim_id: &str, wait_ms: u64) -> Request {
     }
 }
 
-fn complete(id: &str, token: u64) -> Request {
+fn complete(id: &str, token: Token) -> Request {
     let lease = Lease {
         namespace: name("n"),
         id: TaskId::parse(id).unwrap(),
-        token: Token(token),
+        token,
     };
     let action = SettleAction::Complete {
         result: Bytes::new(),
@@ -108,7 +109,7 @@ fn complete(id: &str, token: u64) -> Request {
     Request::Write(Command::Settle(vec![Settle { lease, action }]))
 }
 
-fn tasks(answer: Answer) -> Vec<ClaimedTask> {
+fn tasks(answer: Answer) -> Vec<Claimed<Shown>> {
     match answer {
         Ok(Response::Claimed(tasks)) => tasks,
         other => panic!("{other:?}"),
@@ -124,7 +125,7 @@ pub trait Serving {
     async fn serving_leader(&self) -> u64;
     /// Returns a leader that has served requests and now has no quorum.
     async fn leader_alone(&mut self) -> u64;
-    fn view(&self, n: u64, id: &str) -> Option<TaskView>;
+    fn view(&self, n: u64, id: &str) -> Option<v1::Task>;
     fn last_applied(&self, n: u64) -> u64;
     /// Waits until `holds` returns true. It is checked after each applied entry.
     async fn until(&self, n: u64, holds: impl Fn() -> bool);
@@ -163,11 +164,11 @@ impl Serving for Cluster {
         leader
     }
 
-    fn view(&self, n: u64, id: &str) -> Option<TaskView> {
+    fn view(&self, n: u64, id: &str) -> Option<v1::Task> {
         let id = TaskId::parse(id).unwrap();
         self.member(n)
             .store
-            .read(|state| state.get(&name("n"), &id))
+            .read(|state| Some(state.get(&name("n"), &id)?.task))
     }
 
     fn last_applied(&self, n: u64) -> u64 {
@@ -296,7 +297,7 @@ async fn a_cancelled_call_that_arrives_late_takes_no_task_from_its_retry() {
     let kept = retry.take();
     drop(cancelled);
     // A release would be in the log before this settle.
-    let done = cluster.ask(leader, complete("a", kept[0].token.0)).await;
+    let done = cluster.ask(leader, complete("a", kept[0].token)).await;
     assert!(
         matches!(&done, Ok(Response::Outcome(Outcome::Settled(each))) if each[0].is_ok()),
         "{done:?}"
@@ -375,8 +376,8 @@ async fn a_claim_sent_again_to_the_next_leader_gets_the_same_tasks() {
     cluster.stop(first).await;
     let second = cluster.serving_leader().await;
     let after = tasks(cluster.ask(cluster.follower(second), claim("c", 0)).await);
-    let held = |tasks: &[ClaimedTask]| -> Vec<_> {
-        let of = |claimed: &ClaimedTask| (claimed.task.task.id.clone(), claimed.token);
+    let held = |tasks: &[Claimed<Shown>]| -> Vec<_> {
+        let of = |claimed: &Claimed<Shown>| (claimed.task.task.id.clone(), claimed.token);
         tasks.iter().map(of).collect()
     };
     assert_eq!(held(&before), held(&after));
@@ -391,7 +392,7 @@ async fn a_waiter_gets_what_comes_through_another_member() {
     cluster.parked(leader, 1).await;
     cluster.ask(follower, create("a")).await.unwrap();
     let got = tasks(waiting.await.unwrap());
-    assert_eq!(got[0].task.payload, "work");
+    assert_eq!(got[0].task.task.payload, "work");
     cluster.parked(leader, 0).await;
 }
 
@@ -506,7 +507,11 @@ async fn a_page_of_many_large_tasks_passes_through_a_follower() {
             Ok(Response::Page(page)) => page,
             other => panic!("{:?}", other.err()),
         };
-        let bytes: usize = page.tasks.iter().map(|task| task.payload.len()).sum();
+        let bytes: usize = page
+            .tasks
+            .iter()
+            .map(|shown| shown.task.payload.len())
+            .sum();
         assert!(bytes <= ANSWER_BYTES_MAX);
         seen += page.tasks.len();
         after_seq = page.next_after_seq;
@@ -664,7 +669,8 @@ async fn a_wait_for_the_end_of_a_task_that_was_deleted_meanwhile_ends_at_once() 
     let leader = cluster.serving_leader().await;
     cluster.raise_level(leader).await;
     cluster.ask(leader, create("a")).await.unwrap();
-    let seen = cluster.view(leader, "a").unwrap();
+    let read = |state: &state::State| state.get(&name("n"), &TaskId::parse("a").unwrap());
+    let seen = cluster.member(leader).store.read(read).unwrap();
     let delete = Command::Act(Act {
         namespace: name("n"),
         target: Target::Ids(vec![TaskId::parse("a").unwrap()]),
@@ -783,7 +789,7 @@ async fn an_action_on_many_tasks_that_ends_early_says_how_many_it_has_changed() 
     let acting = cluster.asking(leader, Request::Write(cancel), Origin::Client);
     let is_first_cancelled = || {
         let first = cluster.view(leader, "t0").unwrap();
-        first.state == TaskState::Cancelled
+        first.state() == v1::TaskState::Cancelled
     };
     cluster.until(leader, is_first_cancelled).await;
     cluster.member(leader).raft.shutdown().await.unwrap();
@@ -830,5 +836,48 @@ async fn a_claim_that_comes_with_a_create_in_vain_waits_on() {
     cluster.ask(leader, create("a")).await.unwrap();
     cluster.ask(leader, create("b")).await.unwrap();
     let got = tasks(waiting.await.unwrap());
-    assert_eq!(got[0].task.task.id.to_string(), "b");
+    assert_eq!(got[0].task.task.id, "b");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_answers_as_its_leader_does_at_every_level() {
+    let cluster = Cluster::start(3).await;
+    let leader = cluster.serving_leader().await;
+    let follower = cluster.follower(leader);
+    for level in 1..=state::FEATURE_LEVEL {
+        let raise = Request::Write(Command::SetLevel(level));
+        cluster.ask(leader, raise).await.unwrap();
+        let id = format!("t{level}");
+        let details = details_of(&v1::NewTask {
+            traceparent: "00-1".into(),
+            ..Default::default()
+        });
+        let extras = Extras {
+            details: details.filter(|_| level >= 5),
+            ..Extras::default()
+        };
+        let create = CreateTasks {
+            namespace: name("n"),
+            queue: name("q"),
+            tasks: vec![(task(&id), extras)],
+        };
+        cluster
+            .ask(leader, Request::Write(create.at_level(level)))
+            .await
+            .unwrap();
+        let get = Request::Get {
+            namespace: name("n"),
+            id: TaskId::parse(&id).unwrap(),
+            with_payload: true,
+        };
+        let got = cluster.ask(follower, get.clone()).await.unwrap();
+        assert_eq!(got.carried()[0].bytes().is_empty(), level < 5);
+        assert_eq!(cluster.ask(leader, get).await, Ok(got), "level {level}");
+        let mut claimed = Vec::new();
+        for n in [follower, leader] {
+            claimed.push(tasks(cluster.ask(n, claim(&id, 0)).await).remove(0).task);
+        }
+        assert_eq!(claimed[0], claimed[1], "level {level}");
+        assert_eq!(claimed[0].task.payload, id);
+    }
 }

@@ -27,9 +27,10 @@ use limits::{PAGE_SIZE_MAX, WAITERS_BYTES_MAX, WAITERS_MAX, WRITE_BYTES_MAX};
 use raft::consensus::{Consensus, Role};
 use raft::transport::peers::{Awaiting, Peers};
 use state::access::Caller;
-use state::command::{Rejection, TaskView};
+use state::command::Rejection;
 use state::id::Key;
 use state::record::command::{Changes, Verdict, Write};
+use state::task::show::Shown;
 use storage::store::Store;
 
 /// Time without a leader after which all waits end. An election takes less.
@@ -153,18 +154,16 @@ impl Waits {
     }
 
     /// Returns once this member has applied the end of a task, or its deletion, and at `until` at the latest.
-    pub async fn finished(&self, task: &TaskView, until: Instant) -> Result<(), Error> {
-        let topic = self.tasks.join(task.seq);
+    pub async fn finished(&self, shown: &Shown, until: Instant) -> Result<(), Error> {
+        let topic = self.tasks.join(shown.seq);
         let finished = topic.notified();
         let mut finished = std::pin::pin!(finished);
         finished.as_mut().enable();
-        let is_over = self
-            .state
-            .read(|state| match state.get(&task.namespace, &task.id) {
-                Some(now) if now.seq == task.seq => now.finished_ms > 0,
-                // The task was deleted, unless this member has yet to apply its creation.
-                _ => state.revision() >= task.revision,
-            });
+        let is_over = self.state.read(|state| match state.get_again(shown.seq) {
+            Some(now) => now.task.finished_ms > 0,
+            // The task was deleted, unless this member has yet to apply its creation.
+            None => state.revision() >= shown.task.revision,
+        });
         if is_over {
             return Ok(());
         }

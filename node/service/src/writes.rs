@@ -7,7 +7,7 @@ use tokio::sync::oneshot::error::RecvError;
 
 use super::leading::called;
 use super::proposer::{RETRY_AFTER, Receiver};
-use super::request::{ClaimedTask, Error, Response, TaskWithPayload};
+use super::request::{Error, Response};
 use super::{Miss, Service};
 use raft::consensus::ProposeError;
 use state::State;
@@ -188,24 +188,23 @@ impl Service {
             // A newer leader may have tasks that this member does not know of.
             self.confirm(deadline).await?;
         }
+        let tasks: Vec<_> = self.state.read(|state| {
+            let shown = granted.tasks().filter_map(|one| state.show_claimed(one));
+            shown.collect()
+        });
         // `granted` keeps the tasks until their payloads are read: if the caller disconnects before that,
         // they are released.
-        let payloads = self.payloads(granted.tasks().map(|claimed| &claimed.task));
-        let payloads = payloads.await?;
-        let claimed = granted.take().into_iter().zip(payloads);
-        let claimed = claimed.map(|(claimed, payload)| ClaimedTask {
-            token: claimed.token.0,
-            lease_ms: claimed.lease_ms,
-            task: TaskWithPayload {
-                task: claimed.task,
-                payload: payload.unwrap_or_default(),
-            },
-        });
-        // A payload that is already gone belongs to a task that was settled under another lease.
-        let has_payload = |claimed: &ClaimedTask| {
-            claimed.task.payload.len() as u64 == claimed.task.task.payload_bytes
-        };
-        Ok(Response::Claimed(claimed.filter(has_payload).collect()))
+        let payloads = self.payloads(tasks.iter().map(|one| &one.task)).await?;
+        granted.take();
+        let whole = tasks
+            .into_iter()
+            .zip(payloads)
+            .filter_map(|(mut one, payload)| {
+                // A payload that is already gone belongs to a task that was settled under another lease.
+                one.task.task.payload = payload?;
+                Some(one)
+            });
+        Ok(Response::Claimed(whole.collect()))
     }
 
     /// Returns whether any member has recently reported that its disk is nearly full.

@@ -277,6 +277,7 @@ pub struct ReserveMembers {
 pub enum Outcome {
     Done,
     Created(Vec<Result<Created, Rejection>>),
+    /// Never sent to another member, which gets `Response::Claimed` instead.
     Claimed(Vec<Claimed>),
     Settled(Vec<Result<Settled, Rejection>>),
     /// The lease now held, in milliseconds from the extend.
@@ -304,10 +305,29 @@ pub struct Created {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Claimed {
-    pub task: TaskView,
+pub struct Claimed<T = Picked> {
+    pub task: T,
     pub token: Token,
     pub lease_ms: u64,
+}
+
+impl<T> Claimed<T> {
+    /// The same lease with its task in another form.
+    pub fn with<U>(self, task: impl FnOnce(T) -> U) -> Claimed<U> {
+        Claimed {
+            task: task(self.task),
+            token: self.token,
+            lease_ms: self.lease_ms,
+        }
+    }
+}
+
+/// Names a task that a claim has got. Every member applies the claim, and only the leader makes an answer of it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Picked {
+    pub seq: u64,
+    pub namespace: Name,
+    pub id: TaskId,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -385,33 +405,6 @@ impl From<TaskState> for v1::TaskState {
             TaskState::Pending => v1::TaskState::Pending,
         }
     }
-}
-
-/// A task as callers see it, without its payload. `seq` is its key in the payload store.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TaskView {
-    pub seq: u64,
-    pub namespace: Name,
-    pub queue: Name,
-    pub id: TaskId,
-    pub kind: String,
-    pub content_type: String,
-    pub priority: u8,
-    pub not_before_ms: u64,
-    pub lease_ms: u64,
-    pub attempts_max: u32,
-    pub state: TaskState,
-    pub attempts: u32,
-    pub abandonments: u32,
-    pub created_ms: u64,
-    pub finished_ms: u64,
-    /// The current lease's token, or the last one's; 0 before the first claim.
-    pub token: u64,
-    pub result: Bytes,
-    pub error: String,
-    pub payload_bytes: u64,
-    pub payload_hash: [u8; 16],
-    pub revision: u64,
 }
 
 /// Why apply said no. Nothing changed. The sentences are for people, and no part of the state.
@@ -502,50 +495,4 @@ pub enum Changed {
     Record(Key),
     Task(TaskId),
     UniqueKey(String),
-}
-
-/// Counters of one queue.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct QueueStats {
-    pub scheduled: u64,
-    pub available: u64,
-    pub running: u64,
-    pub retryable: u64,
-    pub completed: u64,
-    pub discarded: u64,
-    pub created_total: u64,
-    pub completed_total: u64,
-    pub failed_total: u64,
-    pub abandoned_total: u64,
-    pub discarded_total: u64,
-    pub payload_bytes: u64,
-    /// 0 when nothing is available.
-    pub oldest_available_ms: u64,
-    /// Not part of the encoding of level 1; see `Response::QueueCounts`.
-    #[serde(skip)]
-    pub cancelled: u64,
-    #[serde(skip)]
-    pub pending: u64,
-}
-
-impl From<QueueStats> for v1::QueueStatsResponse {
-    fn from(stats: QueueStats) -> v1::QueueStatsResponse {
-        v1::QueueStatsResponse {
-            scheduled: stats.scheduled,
-            available: stats.available,
-            running: stats.running,
-            retryable: stats.retryable,
-            completed: stats.completed,
-            discarded: stats.discarded,
-            created_total: stats.created_total,
-            completed_total: stats.completed_total,
-            failed_total: stats.failed_total,
-            abandoned_total: stats.abandoned_total,
-            discarded_total: stats.discarded_total,
-            payload_bytes: stats.payload_bytes,
-            oldest_available_ms: stats.oldest_available_ms,
-            cancelled: stats.cancelled,
-            pending: stats.pending,
-        }
-    }
 }

@@ -5,18 +5,16 @@ use bytes::Bytes;
 use prost::Message;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Encoded<M>(pub M);
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(bound = "M: Message + Default")]
+pub struct Encoded<M>(#[serde(with = "self")] pub M);
 
-impl<M: Message> Serialize for Encoded<M> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_bytes(&self.0.encode_to_vec())
-    }
+pub fn serialize<S: Serializer>(message: &impl Message, to: S) -> Result<S::Ok, S::Error> {
+    to.serialize_bytes(&message.encode_to_vec())
 }
 
-impl<'de, M: Message + Default> Deserialize<'de> for Encoded<M> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Encoded<M>, D::Error> {
-        let bytes = Bytes::deserialize(deserializer)?;
-        M::decode(bytes).map(Encoded).map_err(de::Error::custom)
-    }
+pub fn deserialize<'de, M: Message + Default, D: Deserializer<'de>>(
+    from: D,
+) -> Result<M, D::Error> {
+    M::decode(Bytes::deserialize(from)?).map_err(de::Error::custom)
 }

@@ -105,7 +105,7 @@ impl TaskId {
         }
     }
 
-    fn unchecked(text: &str) -> TaskId {
+    pub(crate) fn unchecked(text: &str) -> TaskId {
         let canonical = |uuid: &Uuid| *hyphenated(uuid, &mut [0; Hyphenated::LENGTH]) == *text;
         TaskId(match Uuid::try_parse(text).ok().filter(canonical) {
             Some(uuid) => Kept::Uuid(uuid),

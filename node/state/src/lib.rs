@@ -26,7 +26,7 @@ pub mod load;
 mod members;
 mod names;
 mod numbers;
-mod old;
+pub mod old;
 mod raise;
 pub mod record;
 mod rewrite;

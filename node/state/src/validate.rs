@@ -43,6 +43,11 @@ pub fn each<T, U, E>(
 }
 
 impl Fields {
+    /// Returns the place of the item in its list, and 0 for the request itself.
+    pub fn place(self) -> usize {
+        self.item.map_or(0, |(_, index)| index)
+    }
+
     pub fn invalid(self, name: &str, bound: impl Into<String>) -> Invalid {
         let field = match self.item {
             None => name.to_owned(),

@@ -47,7 +47,7 @@ async fn an_object_is_sent_and_read_without_base64() {
         Ok(match agree(request) {
             Response::Claimed(mut tasks) => {
                 tasks[0].task.task.content_type = "application/json".into();
-                tasks[0].task.payload = payload.into();
+                tasks[0].task.task.payload = payload.into();
                 Response::Claimed(tasks)
             }
             other => other,

@@ -2,6 +2,7 @@
 
 mod access;
 mod answered;
+mod carried;
 mod json;
 mod malformed;
 mod openapi;

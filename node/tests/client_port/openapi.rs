@@ -83,7 +83,7 @@ async fn every_operation_answers_as_the_document_says() {
         let mut answer = agree(request);
         if let (Request::Get { .. }, Response::Task(found)) = (request, &mut answer) {
             found.task.content_type = "application/json".into();
-            found.payload = r#"{"to": "all"}"#.into();
+            found.task.payload = r#"{"to": "all"}"#.into();
         }
         Ok(answer)
     });

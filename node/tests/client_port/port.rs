@@ -15,18 +15,17 @@ use server::callers::Callers;
 use server::calls::Calls;
 use server::sites::Sites;
 use service::metrics::Metrics;
-use service::request::{
-    ClaimedTask, Error, Here, MemberView, Page, Records, Request, Response, Schedules,
-    TaskWithPayload,
-};
+use service::request::{Error, Here, MemberView, Records, Request, Response, Schedules};
 use service::{Door, Rules};
 use state::command::*;
 use state::encoded::Encoded;
-use state::id::{Key, Name, TaskId};
+use state::id::{Key, Name, TaskId, Token};
 use state::record::command::{Change, Changes, Effect, Record, Write, Written};
 use state::record::effects::ExtendLease;
 use state::schedule::row::ScheduleRow;
-use state::task::queues::{QueuePage, QueuePlace, QueueView};
+use state::task::queues::QueuePlace;
+use state::task::read::Page;
+use state::task::show::Shown;
 use taskstore_api::v1;
 use taskstore_api::v1::tasks_client::TasksClient;
 use tower::ServiceExt;
@@ -135,36 +134,30 @@ pub fn name(text: &str) -> Name {
     Name::parse(text).unwrap()
 }
 
-pub fn view(id: &str) -> TaskView {
-    TaskView {
-        seq: 7,
-        namespace: name("n"),
-        queue: name("q"),
-        id: TaskId::parse(id).unwrap(),
+pub fn found(id: &str) -> Shown {
+    let task = v1::Task {
+        namespace: "n".into(),
+        queue: "q".into(),
+        id: id.into(),
         kind: "k".into(),
         content_type: "text/plain".into(),
         priority: 3,
-        not_before_ms: 0,
         lease_ms: 30_000,
         attempts_max: 10,
-        state: TaskState::Running,
+        state: v1::TaskState::Running.into(),
         attempts: 1,
-        abandonments: 0,
         created_ms: 5,
-        finished_ms: 0,
-        token: (1 << 48) + 9,
-        result: Bytes::from_static(b"r"),
-        error: String::new(),
-        payload_bytes: 3,
-        payload_hash: [0; 16],
-        revision: (1 << 48) + 8,
-    }
-}
-
-pub fn found(id: &str) -> TaskWithPayload {
-    TaskWithPayload {
-        task: view(id),
+        lease_token: (1 << 48) + 9,
         payload: Bytes::from_static(b"abc"),
+        result: Bytes::from_static(b"r"),
+        payload_bytes: 3,
+        revision: (1 << 48) + 8,
+        ..v1::Task::default()
+    };
+    Shown {
+        seq: 7,
+        task,
+        ..Shown::default()
     }
 }
 
@@ -285,21 +278,24 @@ pub fn agree(request: &Request) -> Response {
             Response::Outcome(Outcome::Schedule(Ok(Some(schedule()))))
         }
         Request::Write(_) => Response::Outcome(Outcome::Done),
-        Request::Claim { .. } => Response::Claimed(vec![ClaimedTask {
+        Request::Claim { .. } => Response::Claimed(vec![Claimed {
             task: found("a"),
-            token: (1 << 48) + 9,
+            token: Token((1 << 48) + 9),
             lease_ms: 30_000,
         }]),
-        Request::Get { .. } => Response::Task(found("a")),
+        Request::Get { .. } => Response::Task(Box::new(found("a"))),
         Request::List(_) | Request::ListLabelled(..) => Response::Page(Page {
             tasks: vec![found("a")],
             next_after_seq: 7,
             revision: 44,
         }),
-        Request::QueueStats { .. } => Response::QueueStats(QueueStats {
-            available: 2,
-            ..QueueStats::default()
-        }),
+        Request::QueueStats { .. } => Response::Queue(Encoded(v1::Queue {
+            stats: Some(v1::QueueStatsResponse {
+                available: 2,
+                ..Default::default()
+            }),
+            ..queue()
+        })),
         Request::Called { request, .. } => agree(request),
         Request::TellTime => Response::Time { unix_ms: 1 },
         Request::GetRecords { .. } | Request::ListRecords(_) => Response::Records(Records {
@@ -334,17 +330,21 @@ pub fn agree(request: &Request) -> Response {
             more: false,
         }),
         Request::ListQueues(_) => {
-            let queues = vec![QueueView {
-                namespace: name("n"),
-                queue: name("q"),
-                stats: QueueStats::default(),
-                cancelled: 0,
+            let queues = vec![v1::ListedQueue {
+                namespace: "n".into(),
+                queue: "q".into(),
+                stats: Some(v1::QueueStatsResponse::default()),
+                ..Default::default()
             }];
             let next = Some(QueuePlace {
                 namespace: "n".into(),
                 queue: "r".into(),
             });
-            Response::Queues(QueuePage { queues, next }, Vec::new())
+            let page = v1::ListQueuesResponse {
+                queues,
+                ..Default::default()
+            };
+            Response::Queues(Encoded(page), next)
         }
         Request::GetQueue { .. } | Request::DeleteQueue { .. } => Response::Queue(Encoded(queue())),
         Request::ListMembers => Response::Members(vec![MemberView {

@@ -19,8 +19,8 @@ async fn a_connection_that_does_not_read_is_answered_no_more_until_it_does() {
     let port = Port::new(move |request| match request {
         Request::Get { .. } => {
             let mut task = found("a");
-            task.payload = payload.clone();
-            Ok(Response::Task(task))
+            task.task.payload = payload.clone();
+            Ok(Response::Task(Box::new(task)))
         }
         change => Ok(agree(change)),
     });

@@ -15,7 +15,7 @@ use member::{Member, Phase};
 use raft::certs::Authority;
 use raft::transport::tls::TlsStore;
 use service::metrics::Metrics;
-use state::command::TaskView;
+use state::task::show::Shown;
 use state::testing::name;
 use storage::identity::{Content, Identity, Lineage, Volume};
 use storage::log::Geometry;
@@ -221,7 +221,7 @@ impl Driver {
 
     /// Returns a task whose payload should be there and cannot be read, if there is one.
     pub async fn task_without_payload(&self) -> Option<u64> {
-        let tasks: Vec<TaskView> = self.disk.store.read(|state| {
+        let tasks: Vec<Shown> = self.disk.store.read(|state| {
             let rows = state.tables().tasks.values();
             let whole = rows.filter(|row| row.payload().is_some());
             whole
@@ -233,7 +233,7 @@ impl Driver {
         let mut lost = tasks.iter().zip(payloads);
         let lost = lost.find(|(task, payload)| {
             let held = payload.as_ref().map(|payload| payload.len() as u64);
-            held != Some(task.payload_bytes)
+            held != Some(task.task.payload_bytes)
         });
         lost.map(|(task, _)| task.seq)
     }

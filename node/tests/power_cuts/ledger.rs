@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use state::command::{TaskState, TaskView};
 use state::id::{Name, TaskId};
 use storage::store::Store;
+use taskstore_api::v1::{Task, TaskState};
 use tokio::sync::watch;
 
 pub fn name(text: &str) -> Name {
@@ -44,10 +44,10 @@ impl Ledger {
         self.tasks.entry(id.into()).or_default();
     }
 
-    pub fn claimed(&mut self, task: &TaskView, payload: &Bytes, token: u64) {
+    pub fn claimed(&mut self, task: &Task, token: u64) {
         self.acknowledged.send_modify(|count| *count += 1);
-        let id = &*task.id.to_string();
-        if *payload != payload_of(id) {
+        let id = &*task.id;
+        if task.payload != payload_of(id) {
             self.wrong.push(format!("{id} came with another payload"));
         }
         let told = self.tasks.entry(id.into()).or_default();
@@ -71,7 +71,7 @@ impl Ledger {
     pub fn lost(&mut self, store: &Store) -> u64 {
         let view = |id: &str| {
             let id = TaskId::parse(id).unwrap();
-            store.read(|state| state.get(&namespace(), &id))
+            store.read(|state| Some(state.get(&namespace(), &id)?.task))
         };
         let tasks = self.tasks.iter();
         let lost: Vec<(String, String)> = tasks
@@ -85,7 +85,7 @@ impl Ledger {
     }
 }
 
-fn wrong(told: &Told, found: Option<&TaskView>) -> Option<String> {
+fn wrong(told: &Told, found: Option<&Task>) -> Option<String> {
     let Some(found) = found else {
         return Some(format!("is gone, {told:?}"));
     };
@@ -98,7 +98,12 @@ fn wrong(told: &Told, found: Option<&TaskView>) -> Option<String> {
         // A claim whose answer was lost may have taken the task.
         Told { token: None, .. } => &[TaskState::Available, TaskState::Running],
     };
-    let is_other_lease = told.token.is_some_and(|token| token != found.token);
-    (is_other_lease || !states.contains(&found.state))
-        .then(|| format!("is {:?} under {}, {told:?}", found.state, found.token))
+    let is_other_lease = told.token.is_some_and(|token| token != found.lease_token);
+    (is_other_lease || !states.contains(&found.state())).then(|| {
+        format!(
+            "is {:?} under {}, {told:?}",
+            found.state(),
+            found.lease_token
+        )
+    })
 }

@@ -6,10 +6,11 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use service::request::{Error, Request, Response, TaskWithPayload};
+use service::request::{Error, Request, Response};
 use service::{Origin, Service};
 use state::command::{Claim, Command, Create, Lease, NewTask, Outcome, Settle, SettleAction};
-use state::id::{TaskId, Token};
+use state::id::TaskId;
+use taskstore_api::v1::Task;
 use tokio::task::JoinHandle;
 
 use state::hash::of_payload;
@@ -30,7 +31,7 @@ impl Drop for Load {
 }
 
 /// Reads a task with its payload, as a client does.
-pub async fn get(service: &Service, id: &str) -> Result<TaskWithPayload, Error> {
+pub async fn get(service: &Service, id: &str) -> Result<Task, Error> {
     let get = Request::Get {
         namespace: namespace(),
         id: TaskId::parse(id).unwrap(),
@@ -38,7 +39,7 @@ pub async fn get(service: &Service, id: &str) -> Result<TaskWithPayload, Error> 
     };
     let deadline = Instant::now() + PATIENCE;
     match service.serve(get, Origin::Client, deadline).await? {
-        Response::Task(task) => Ok(task),
+        Response::Task(shown) => Ok(shown.task),
         other => panic!("{other:?}"),
     }
 }
@@ -140,19 +141,19 @@ impl Client {
         {
             let mut ledger = self.ledger.lock().unwrap();
             for one in &claimed {
-                ledger.claimed(&one.task.task, &one.task.payload, one.token);
+                ledger.claimed(&one.task.task, one.token.0);
             }
         }
         let Some(one) = claimed.into_iter().next() else {
             return;
         };
-        let id = one.task.task.id;
+        let id = TaskId::parse(&one.task.task.id).unwrap();
         self.ledger.lock().unwrap().ending(&id.to_string());
         let settle = Settle {
             lease: Lease {
                 namespace: namespace(),
                 id: id.clone(),
-                token: Token(one.token),
+                token: one.token,
             },
             action: SettleAction::Complete {
                 result: Bytes::new(),

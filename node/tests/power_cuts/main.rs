@@ -29,7 +29,7 @@ use std::time::Duration;
 use cluster::Cluster;
 use ledger::Ledger;
 use load::Load;
-use state::command::TaskState;
+use taskstore_api::v1::TaskState;
 
 /// Far longer than any step takes. Only a cluster that never elects a leader uses it up.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -184,7 +184,7 @@ impl Trial {
         for (id, found) in ids.iter().zip(futures::future::join_all(reads).await) {
             let found = found.map_err(|error| format!("{id} is not answered: {error}"))?;
             let is_whole = found.payload == ledger::payload_of(id);
-            if !is_whole && found.task.state != TaskState::Completed {
+            if !is_whole && found.state() != TaskState::Completed {
                 self.seen.lost += 1;
                 return Err(format!("{id} has another payload"));
             }

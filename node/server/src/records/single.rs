@@ -1,7 +1,5 @@
 //! The calls about one record, which has a path of its own in HTTP.
 
-use std::iter;
-
 use taskstore_api::v1;
 
 use super::{outcome, record, records, whole};
@@ -114,7 +112,7 @@ pub fn acquire(request: v1::AcquireRecordRequest) -> Asked<impl Reply<v1::Record
         drop: request.drop,
     };
     let acquire = Acquire::read(REQUEST, acquire)?;
-    let lease_ms = acquire.lease_ms;
+    let asked_ms = acquire.lease_ms;
     let single = Single {
         namespace: request.namespace,
         request_id: request.request_id,
@@ -124,17 +122,15 @@ pub fn acquire(request: v1::AcquireRecordRequest) -> Asked<impl Reply<v1::Record
     };
     let (write, known) = single.ask(acquire.key.clone(), Effect::Acquire(acquire))?;
     Ok((write, move |response: Response| {
-        let (response, more) = response.parts();
-        let lease_token = done(response, &known)?;
-        // Below feature level 3 the store does not say what is left of the lease, and what was asked for stands for it.
-        if more.is_empty() {
-            return Ok(v1::RecordAcquired {
-                lease_token,
-                lease_ms,
-            });
-        }
-        let acquired = v1::RecordAcquired::default();
-        answer::one(answer::with_more(iter::once(acquired), more)?)
+        let lease_ms = match &response {
+            Response::Acquired { lease_ms, .. } => *lease_ms,
+            // Below feature level 3 a leader does not tell other members what is left of the lease.
+            _ => asked_ms,
+        };
+        Ok(v1::RecordAcquired {
+            lease_token: done(response, &known)?,
+            lease_ms,
+        })
     }))
 }
 

@@ -57,7 +57,7 @@ impl<'a> Ask<'a> {
     }
 
     pub async fn call<Q: Call>(&self, request: Q) -> Answered<Q::Answer> {
-        self.calls.call(request, self.patience).await
+        Ok(self.calls.call(request, &[], self.patience).await?.0)
     }
 }
 

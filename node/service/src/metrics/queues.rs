@@ -8,21 +8,20 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
-
-use state::task::queues::QueueView;
+use taskstore_api::v1::ListedQueue;
 
 /// The queues of the last survey.
 #[derive(Debug, Clone, Default)]
-pub struct Queues(Arc<Mutex<Vec<QueueView>>>);
+pub struct Queues(Arc<Mutex<Vec<ListedQueue>>>);
 
 impl Queues {
-    pub fn set(&self, queues: Vec<QueueView>) {
+    pub fn set(&self, queues: Vec<ListedQueue>) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = queues;
     }
 }
 
 /// Returns the labels that name a queue. Prometheus already uses `namespace` for that of the pod.
-fn named(view: &QueueView) -> [(&str, &str); 2] {
+fn named(view: &ListedQueue) -> [(&str, &str); 2] {
     [
         ("queue_namespace", view.namespace.as_str()),
         ("queue", view.queue.as_str()),
@@ -39,7 +38,7 @@ impl Collector for Queues {
         let mut tasks = encoder.encode_descriptor("queue_tasks", help, None, MetricType::Gauge)?;
         for view in queues.iter() {
             let [namespace, queue] = named(view);
-            let stats = &view.stats;
+            let stats = view.stats.unwrap_or_default();
             for (state, count) in [
                 ("scheduled", stats.scheduled),
                 ("available", stats.available),
@@ -55,7 +54,7 @@ impl Collector for Queues {
         let help = "Age of the oldest task of a queue that waits for a worker; the leader has this";
         let mut oldest = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
         for view in queues.iter() {
-            let age = ConstGauge::new(view.stats.oldest_available_ms / 1_000);
+            let age = ConstGauge::new(view.stats.unwrap_or_default().oldest_available_ms / 1_000);
             age.encode(oldest.encode_family(&named(view))?)?;
         }
         let help = "What happened to the tasks of a queue; the leader has this";
@@ -63,7 +62,7 @@ impl Collector for Queues {
             encoder.encode_descriptor("queue_events", help, None, MetricType::Counter)?;
         for view in queues.iter() {
             let [namespace, queue] = named(view);
-            let stats = &view.stats;
+            let stats = view.stats.unwrap_or_default();
             for (event, count) in [
                 ("created", stats.created_total),
                 ("completed", stats.completed_total),
@@ -82,25 +81,24 @@ impl Collector for Queues {
 #[cfg(test)]
 mod tests {
     use crate::metrics::Metrics;
-    use state::command::QueueStats;
-    use state::testing::name;
+    use taskstore_api::v1::QueueStatsResponse;
 
     use super::*;
 
     #[test]
     fn a_queue_has_its_depth_its_age_and_its_counters() {
         let metrics = Metrics::default();
-        let stats = QueueStats {
+        let stats = QueueStatsResponse {
             available: 7,
             oldest_available_ms: 61_999,
             failed_total: 3,
-            ..QueueStats::default()
+            ..QueueStatsResponse::default()
         };
-        metrics.set_queues(vec![QueueView {
-            namespace: name("shop"),
-            queue: name("mail"),
-            stats,
-            cancelled: 0,
+        metrics.set_queues(vec![ListedQueue {
+            namespace: "shop".into(),
+            queue: "mail".into(),
+            stats: Some(stats),
+            ..ListedQueue::default()
         }]);
         let text = metrics.text();
         let of_mail = r#"queue_namespace="shop",queue="mail""#;

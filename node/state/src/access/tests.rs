@@ -318,7 +318,7 @@ fn a_write_is_refused_for_the_task_that_its_caller_may_not_touch() {
 #[test]
 fn a_repeated_claim_gets_tasks_of_its_own_queues_alone() {
     let mut world = world();
-    let ids = |claimed: Vec<crate::command::Claimed>| {
+    let ids = |claimed: Vec<crate::command::Claimed<crate::old::answers::TaskView>>| {
         let ids = claimed.into_iter().map(|one| one.task.id.to_string());
         ids.collect::<Vec<_>>()
     };

@@ -108,8 +108,8 @@ impl State {
     /// A task that failed and has the unique key need not wait any longer: otherwise one failure would hold up its
     /// schedule for the whole wait. From feature level 5 on.
     fn try_again(&mut self, namespace: &Name, id: TaskId) {
-        let found = self.get(namespace, &id);
-        let has_failed = found.is_some_and(|task| task.state == TaskState::Retryable);
+        let found = self.task(namespace, &id);
+        let has_failed = found.is_some_and(|row| row.state() == TaskState::Retryable);
         if has_failed && self.feature_level() >= 5 {
             // Such a task can always be run.
             let _ = self.act_on(namespace, id, Action::Run);

@@ -1,14 +1,14 @@
 //! Fields of a task that the store only carries, such as a trace.
 //!
-//! `NewTask` and `Task` have these fields under the same numbers, from `FIRST` on. The member that takes a create encodes
-//! them once. From there on their bytes are copied and hashed as they are, and no rule can read them. So members of two
-//! versions agree about a field that only one of them knows, and a new one needs no code here.
+//! `NewTask` and `Task` have these fields under the same numbers, from `FIRST` on. Their bytes are cut out of the request,
+//! copied and hashed as they are, and appended to the encoded task of an answer. No rule can read them. So members of two
+//! versions agree about a field that only one of them knows, and a new one needs no code in a member.
 
-use bytes::{Buf, Bytes};
-use prost::Message;
-use prost::encoding::{DecodeContext, decode_key, skip_field};
+use std::iter;
+
+use bytes::Bytes;
+use prost::encoding::{DecodeContext, decode_key, key_len, skip_field};
 use serde::{Deserialize, Serialize};
-use taskstore_api::v1;
 
 /// The lowest number of a carried field.
 pub const FIRST: u32 = 100;
@@ -17,29 +17,30 @@ pub const FIRST: u32 = 100;
 pub struct Carried(Bytes);
 
 impl Carried {
-    pub fn of(task: &v1::NewTask) -> Carried {
-        let encoded = task.encode_to_vec();
-        // prost writes fields in the order of their numbers.
-        let mut rest = &encoded[..];
-        while rest.has_remaining() {
-            let from_here = rest;
-            let (number, wire_type) = decode_key(&mut rest).expect("it was just encoded");
-            if number >= FIRST {
-                return Carried(Bytes::copy_from_slice(from_here));
-            }
-            skip_field(wire_type, number, &mut rest, DecodeContext::default())
-                .expect("it was just encoded");
+    /// Copies the carried fields out of an encoded `NewTask`. A task whose carried fields are all empty or 0 has none:
+    /// some clients of JSON send every field, and their tasks must not take memory for that.
+    pub fn of(task: &[u8]) -> Carried {
+        let carried = || fields(task).filter(|(number, _)| *number >= FIRST);
+        match carried()
+            .all(|(number, field)| field.len() == key_len(number) + 1 && field.ends_with(&[0]))
+        {
+            true => Carried::default(),
+            false => Carried(carried().flat_map(|(_, field)| field).copied().collect()),
         }
-        Carried::default()
     }
 
-    pub fn bytes(&self) -> usize {
-        self.0.len()
+    pub fn bytes(&self) -> &[u8] {
+        &self.0
     }
+}
 
-    /// Puts the fields into the message of a task.
-    pub fn show(&self, task: &mut v1::Task) {
-        task.merge(self.0.clone())
-            .expect("both messages have these fields");
-    }
+/// Returns each field of an encoded message: its number, and all its bytes from its key on. A malformed message ends early.
+pub fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
+    iter::from_fn(move || {
+        // prost would allocate an error at the end of every message.
+        let from_here = Some(message).filter(|rest| !rest.is_empty())?;
+        let (number, wire_type) = decode_key(&mut message).ok()?;
+        skip_field(wire_type, number, &mut message, DecodeContext::default()).ok()?;
+        Some((number, &from_here[..from_here.len() - message.len()]))
+    })
 }

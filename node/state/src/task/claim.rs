@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::groups::{Turn, TurnRow};
 use super::row::{Holder, Phase, Running, TaskRow};
 use crate::State;
-use crate::command::{Claim, Claimed};
+use crate::command::{Claim, Claimed, Picked};
 use crate::id::Token;
 use limits::{ANSWER_BYTES_MAX, BATCH_ITEMS_MAX};
 
@@ -31,7 +31,7 @@ impl State {
             self.lease(&chosen, claim);
             seqs = chosen;
         }
-        let claimed = seqs.into_iter().filter_map(|seq| self.claimed(seq));
+        let claimed = seqs.into_iter().filter_map(|seq| self.claimed(seq, claim));
         claimed.collect()
     }
 
@@ -117,7 +117,7 @@ impl State {
         (chosen, late)
     }
 
-    fn claimed(&self, seq: u64) -> Option<Claimed> {
+    fn claimed(&self, seq: u64, claim: &Claim) -> Option<Claimed> {
         let row: &TaskRow = self.tables.tasks.get(seq)?;
         let past = row.past();
         let (running, _) = past.phase.running()?;
@@ -126,7 +126,11 @@ impl State {
             .deadline_ms
             .saturating_sub(self.tables.meta.lease_time_ms);
         Some(Claimed {
-            task: self.view(row, false),
+            task: Picked {
+                seq,
+                namespace: claim.namespace.clone(),
+                id: row.id.clone(),
+            },
             token: Token(past.token),
             lease_ms,
         })

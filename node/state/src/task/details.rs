@@ -37,13 +37,13 @@ pub struct DetailsRow {
 }
 
 impl Details {
-    /// Takes the details out of the message of a new task, if it has any.
-    pub fn of(task: &v1::NewTask) -> Option<Box<Details>> {
+    /// Returns the details of a new task, if it has any. `carried` comes from the bytes of the same message.
+    pub fn of(task: &v1::NewTask, carried: Carried) -> Option<Box<Details>> {
         let details = Details {
             labels: task.labels.iter().map(|label| label[..].into()).collect(),
             run_ms_max: task.run_ms_max,
             start_by_ms: task.start_by_ms,
-            carried: Carried::of(task),
+            carried,
         };
         (details != Details::default()).then(|| Box::new(details))
     }
@@ -61,11 +61,25 @@ impl Details {
     pub fn bytes(&self) -> usize {
         let labels = self.labels.iter();
         let labels: usize = labels.map(|label| label.len() + LABEL_BYTES_BESIDE).sum();
-        labels + self.carried.bytes()
+        labels + self.carried.bytes().len()
     }
 }
 
 impl DetailsRow {
+    /// Puts the details into the message of their task, and returns the fields that are only carried.
+    pub(super) fn show(&self, task: &mut v1::Task) -> Carried {
+        let Details {
+            labels,
+            run_ms_max,
+            start_by_ms,
+            carried,
+        } = &self.details;
+        task.labels = labels.iter().map(|label| label.to_string()).collect();
+        (task.run_ms_max, task.start_by_ms) = (*run_ms_max, *start_by_ms);
+        task.progress = self.progress.to_string();
+        carried.clone()
+    }
+
     /// The memory that the row takes, about.
     pub fn bytes(&self) -> u64 {
         (self.details.bytes() + self.progress.len()) as u64 + DETAILS_BYTES_BESIDE
@@ -87,22 +101,6 @@ impl State {
         match self.tables.details.bytes() < most {
             true => Ok(()),
             false => Err(self.at_limit(Limit::DetailsBytes, most)),
-        }
-    }
-
-    /// Takes the details into the message of a task.
-    pub(super) fn show_details(&self, row: &TaskRow, task: &mut v1::Task) {
-        if let Some(found) = self.details(row.seq) {
-            let Details {
-                labels,
-                run_ms_max,
-                start_by_ms,
-                carried,
-            } = &found.details;
-            task.labels = labels.iter().map(|label| label.to_string()).collect();
-            (task.run_ms_max, task.start_by_ms) = (*run_ms_max, *start_by_ms);
-            carried.show(task);
-            task.progress = found.progress.to_string();
         }
     }
 

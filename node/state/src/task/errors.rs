@@ -70,11 +70,6 @@ impl State {
         }
     }
 
-    /// Whether the store has more to say of the task than its row does.
-    pub fn has_errors_or_details(&self, seq: u64) -> bool {
-        self.tables.errors.contains_key(&seq) || self.details(seq).is_some()
-    }
-
     pub(super) fn errors(&self, row: &TaskRow) -> Vec<v1::TaskError> {
         let Some(found) = self.tables.errors.get(&row.seq) else {
             return Vec::new();

@@ -24,7 +24,7 @@ pub mod rows;
 pub mod rules;
 pub(super) mod seqs;
 pub(super) mod settle;
-mod tell;
+pub mod show;
 pub mod tie;
 pub mod unique;
 mod written;

@@ -12,7 +12,7 @@ use super::rows::TaskRows;
 use super::rules::Rules;
 use super::seqs::SeqSet;
 use crate::clocks::WallTime;
-use crate::command::{QueueStats, TaskState};
+use crate::command::TaskState;
 use crate::id::Name;
 
 /// Texts of new tasks that a queue shares with the tasks before.
@@ -81,27 +81,6 @@ impl QueueIndex {
 
     pub fn is_none(&self) -> bool {
         self.namespace == NONE
-    }
-
-    pub fn stats(&self, rows: &TaskRows, totals: Totals, now_ms: u64) -> QueueStats {
-        let count = |state: TaskState| self.counts[state as usize];
-        QueueStats {
-            scheduled: count(TaskState::Scheduled),
-            available: count(TaskState::Available),
-            running: count(TaskState::Running),
-            retryable: count(TaskState::Retryable),
-            completed: count(TaskState::Completed),
-            discarded: count(TaskState::Discarded),
-            created_total: totals.created,
-            completed_total: totals.completed,
-            failed_total: totals.failed,
-            abandoned_total: totals.abandoned,
-            discarded_total: totals.discarded,
-            payload_bytes: self.payload_bytes,
-            oldest_available_ms: self.oldest_available_ms(rows, now_ms),
-            cancelled: count(TaskState::Cancelled),
-            pending: count(TaskState::Pending),
-        }
     }
 
     /// Age of the task that a worker could have had for longest; 0 when nothing is available.

@@ -4,22 +4,13 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use taskstore_api::v1;
 
 use crate::State;
 use crate::access::{Caller, Of, Right};
-use crate::command::{QueueStats, TaskState};
+use crate::command::TaskState;
 use crate::id::Name;
 use limits::{LIST_SCAN_ROWS_MAX, PAGE_SIZE_MAX};
-
-/// Sent between members as postcard: fields are only ever appended.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct QueueView {
-    pub namespace: Name,
-    pub queue: Name,
-    pub stats: QueueStats,
-    /// `stats` loses this number on its way to another member.
-    pub cancelled: u64,
-}
 
 /// Which queues a list has.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,9 +28,9 @@ pub struct QueuePlace {
     pub queue: String,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct QueuePage {
-    pub queues: Vec<QueueView>,
+    pub queues: Vec<v1::ListedQueue>,
     /// Where the next page begins. `None` at the end. A page may be short, even empty, before the end.
     pub next: Option<QueuePlace>,
 }
@@ -127,7 +118,7 @@ impl State {
                         let next = Some(place(queue.as_str()));
                         return QueuePage { queues, next };
                     }
-                    queues.extend(self.queue_view(id, now_ms));
+                    queues.extend(self.listed_queue(id, now_ms));
                 }
             }
         }
@@ -173,21 +164,5 @@ impl State {
             counts.for_each(|(sum, count)| *sum += count);
         }
         queues.len() > STEP_QUEUES
-    }
-
-    pub fn queue_views(&self, ids: &BTreeSet<u32>, now_ms: u64) -> Vec<QueueView> {
-        let views = ids.iter().map(|id| self.queue_view(*id, now_ms));
-        views.flatten().collect()
-    }
-
-    fn queue_view(&self, id: u32, now_ms: u64) -> Option<QueueView> {
-        let (namespace, queue) = self.queue_names(id)?;
-        let stats = self.queue_stats(&namespace, &queue, now_ms)?;
-        Some(QueueView {
-            namespace,
-            queue,
-            cancelled: stats.cancelled,
-            stats,
-        })
     }
 }

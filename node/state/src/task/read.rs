@@ -1,22 +1,34 @@
 //! What can be asked of the state.
 
-use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
-use super::failure;
-use super::row::{Phase, TaskRow};
+use super::row::TaskRow;
+use super::show::Shown;
 use crate::State;
-use crate::command::{QueueStats, TaskState, TaskView};
+use crate::command::TaskState;
 use crate::id::{Name, TaskId};
 use limits::{ANSWER_BYTES_MAX, LIST_SCAN_ROWS_MAX, PAGE_SIZE_MAX};
 
 /// A row of a snapshot beside payload, result and error.
 const ROW_BYTES_ABOUT: u64 = 512;
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ListPage {
-    pub tasks: Vec<TaskView>,
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Page<T = Shown> {
+    pub tasks: Vec<T>,
     /// Where the next page starts; 0 at the end. A page may be short, even empty, before the end.
     pub next_after_seq: u64,
+    pub revision: u64,
+}
+
+impl<T> Page<T> {
+    /// The same page with its tasks in another form.
+    pub fn with<U>(self, task: impl FnMut(T) -> U) -> Page<U> {
+        Page {
+            tasks: self.tasks.into_iter().map(task).collect(),
+            next_after_seq: self.next_after_seq,
+            revision: self.revision,
+        }
+    }
 }
 
 impl State {
@@ -69,20 +81,18 @@ impl State {
             .is_some_and(|namespace| !self.index.claimed(namespace, claim_id).is_empty())
     }
 
-    pub fn get(&self, namespace: &Name, id: &TaskId) -> Option<TaskView> {
-        Some(self.view(self.task(namespace, id)?, true))
+    pub fn get(&self, namespace: &Name, id: &TaskId) -> Option<Shown> {
+        Some(self.show(self.task(namespace, id)?, true))
+    }
+
+    /// Returns the task with this number as it is now.
+    pub fn get_again(&self, seq: u64) -> Option<Shown> {
+        Some(self.show(self.tables.tasks.get(seq)?, true))
     }
 
     pub(crate) fn task(&self, namespace: &Name, id: &TaskId) -> Option<&TaskRow> {
         let namespace = self.index.namespace(namespace)?;
         self.index.task(&self.tables.tasks, namespace, id)
-    }
-
-    /// `None` for a queue that never had a task. `now_ms` turns the oldest available task into an age.
-    pub fn queue_stats(&self, namespace: &Name, queue: &Name, now_ms: u64) -> Option<QueueStats> {
-        let id = self.queue_id(namespace, queue)?;
-        let totals = self.tables.queues.get(&id)?.totals;
-        Some(self.index.queues[id as usize].stats(&self.tables.tasks, totals, now_ms))
     }
 
     /// Tasks of a queue by `seq`, in these states and with all these labels; no state means each. Only a `full` page has
@@ -95,10 +105,11 @@ impl State {
         after_seq: u64,
         size: usize,
         full: bool,
-    ) -> ListPage {
-        let mut page = ListPage {
+    ) -> Page {
+        let mut page = Page {
             tasks: Vec::new(),
             next_after_seq: 0,
+            revision: self.revision(),
         };
         let Some(id) = self.queue_id(namespace, queue) else {
             return page;
@@ -123,14 +134,14 @@ impl State {
                     page.next_after_seq = last;
                     return page;
                 }
-                page.tasks.push(self.view(row, full));
+                page.tasks.push(self.show(row, full));
             }
             last = seq;
         }
         page
     }
 
-    pub(super) fn queue_id(&self, namespace: &Name, queue: &Name) -> Option<u32> {
+    pub(crate) fn queue_id(&self, namespace: &Name, queue: &Name) -> Option<u32> {
         self.index.queue(self.index.namespace(namespace)?, queue)
     }
 
@@ -140,44 +151,5 @@ impl State {
             self.tables.namespaces.get(&row.namespace)?.clone(),
             row.name.clone(),
         ))
-    }
-
-    pub(crate) fn view(&self, row: &TaskRow, full: bool) -> TaskView {
-        let (namespace, queue) = self
-            .queue_names(row.queue)
-            .expect("a row's queue is made before it and stays");
-        let past = row.past();
-        // Failed attempts are counted; one that runs or has succeeded is the last.
-        let has_last = matches!(row.state(), TaskState::Running | TaskState::Completed);
-        let result = match &past.phase {
-            Phase::Completed(done) if full => Bytes::copy_from_slice(&done.result),
-            _ => Bytes::new(),
-        };
-        TaskView {
-            seq: row.seq,
-            namespace,
-            queue,
-            id: row.id.clone(),
-            kind: row.texts.kind.to_string(),
-            content_type: row.texts.content_type.to_string(),
-            priority: row.priority,
-            not_before_ms: row.not_before_ms,
-            lease_ms: row.lease_ms.into(),
-            attempts_max: row.attempts_max.into(),
-            state: row.state(),
-            attempts: past.failures + u32::from(has_last),
-            abandonments: past.abandonments,
-            created_ms: row.created_ms,
-            finished_ms: row.finished_ms().unwrap_or(0),
-            token: past.token,
-            result,
-            error: past
-                .error
-                .as_deref()
-                .map_or_else(String::new, failure::shown),
-            payload_bytes: u64::from(row.payload_bytes),
-            payload_hash: row.payload_hash,
-            revision: row.revision,
-        }
     }
 }

@@ -102,11 +102,6 @@ impl State {
         group.unwrap_or_default() == &*tie.group && is_same_parent
     }
 
-    /// Whether any task is bound to another, or to a group.
-    pub fn has_ties(&self) -> bool {
-        !self.tables.ties.is_empty()
-    }
-
     pub(crate) fn group(&self, seq: u64) -> Option<&Arc<str>> {
         self.tables.ties.get(&seq)?.group.as_ref()
     }

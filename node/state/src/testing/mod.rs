@@ -3,13 +3,18 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use prost::Message;
+use taskstore_api::v1;
 
 use crate::command::{
     Act, Action, Claim, Claimed, Command, Create, CreateTasks, Created, Entry, Extend, Lease,
-    NewTask, Outcome, Rejection, Settle, SettleAction, Settled, Target, TaskView, Unique,
+    NewTask, Outcome, Rejection, Settle, SettleAction, Settled, Target, Unique,
 };
 use crate::id::{Name, TaskId, Token};
 use crate::load::Loader;
+use crate::old::answers::TaskView;
+use crate::task::carried::Carried;
+use crate::task::details::Details;
 use crate::task::settle::BackOff;
 use crate::{At, Bounds, PayloadEffect, State};
 
@@ -37,6 +42,10 @@ pub fn task(text: &str) -> NewTask {
         payload_hash: crate::hash::of_payload(text.as_bytes()),
         payload: Bytes::from(text.to_owned()),
     }
+}
+
+pub fn details_of(task: &v1::NewTask) -> Option<Box<Details>> {
+    Details::of(task, Carried::of(&task.encode_to_vec()))
 }
 
 pub fn claim_of(queues: &[&str], claim_id: &str, tasks_max: u32) -> Claim {
@@ -75,6 +84,18 @@ pub fn discard() -> SettleAction {
         error: "never".into(),
         retry_after_ms: None,
         discard: true,
+    }
+}
+
+impl State {
+    /// `None` for a queue that is not there.
+    pub fn queue_stats(
+        &self,
+        namespace: &Name,
+        queue: &Name,
+        now_ms: u64,
+    ) -> Option<v1::QueueStatsResponse> {
+        self.stats(self.queue_id(namespace, queue)?, now_ms)
     }
 }
 
@@ -180,9 +201,16 @@ impl World {
         }
     }
 
-    pub fn claim(&mut self, claim: Claim) -> Vec<Claimed> {
+    pub fn claim(&mut self, claim: Claim) -> Vec<Claimed<TaskView>> {
         match self.one(Command::Claim(claim)) {
-            Outcome::Claimed(tasks) => tasks,
+            Outcome::Claimed(tasks) => {
+                let shown = tasks
+                    .iter()
+                    .map(|one| self.state.show_claimed(one).expect("it runs"));
+                shown
+                    .map(|one| one.with(|mut task| TaskView::take(&mut task)))
+                    .collect()
+            }
             other => panic!("{other:?}"),
         }
     }
@@ -229,8 +257,17 @@ impl World {
         }
     }
 
+    /// The fields of level 1 of a task, with the types of the state.
     pub fn get(&self, text: &str) -> Option<TaskView> {
-        self.state.get(&name("ns"), &id(text))
+        Some(TaskView::take(&mut self.state.get(&name("ns"), &id(text))?))
+    }
+
+    /// The message of a task that is there.
+    pub fn message(&self, text: &str) -> v1::Task {
+        self.state
+            .get(&name("ns"), &id(text))
+            .expect("it is there")
+            .task
     }
 
     /// What must hold after every entry: the kept hash is that of the rows, the indexes are those of the

@@ -3,7 +3,7 @@
 use super::*;
 use limits::{ANSWER_BYTES_MAX, BATCH_ITEMS_MAX, CLAIM_BYTES_MAX, ERROR_BYTES_MAX};
 
-fn ids(claimed: &[Claimed]) -> Vec<String> {
+fn ids(claimed: &[Claimed<TaskView>]) -> Vec<String> {
     claimed
         .iter()
         .map(|claimed| claimed.task.id.to_string())
@@ -247,4 +247,19 @@ fn an_extend_without_a_length_gives_as_much_as_the_claim() {
     assert_eq!(world.extend("t1", token, 5_000), Ok(5_000));
     assert_eq!(world.extend("t1", token, 0), Ok(600_000));
     world.check();
+}
+
+#[test]
+fn a_task_whose_lease_has_ended_since_its_claim_is_not_shown_to_the_worker() {
+    let mut world = World::at_level_2(Bounds::default());
+    world.create("q", vec![task("a")]);
+    let Outcome::Claimed(first) = world.one(Command::Claim(claim_of(&["q"], "c", 1))) else {
+        panic!("a claim has another outcome");
+    };
+    assert!(world.state.show_claimed(&first[0]).is_some());
+    world.act("a", Action::Cancel).unwrap();
+    assert_eq!(world.state.show_claimed(&first[0]), None);
+    world.act("a", Action::Run).unwrap();
+    assert_eq!(world.claim(claim_of(&["q"], "other", 1)).len(), 1);
+    assert_eq!(world.state.show_claimed(&first[0]), None);
 }

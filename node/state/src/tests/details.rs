@@ -1,11 +1,11 @@
 //! Labels, limits of time, progress, carried fields, and groups whose tasks keep their order.
 
+use prost::Message;
 use taskstore_api::v1;
 
 use super::*;
 use crate::command::{Extras, Filter, SetRules, TaskState};
 use crate::encoded::Encoded;
-use crate::task::details::Details;
 
 fn world() -> World {
     World::at_level(5, Bounds::default())
@@ -14,7 +14,7 @@ fn world() -> World {
 /// Creates a task with details, in a group if one is named.
 fn create(world: &mut World, text: &str, details: v1::NewTask, group: &str) {
     let extras = Extras {
-        details: Details::of(&details),
+        details: details_of(&details),
         tie: Tie {
             group: group.into(),
             parent: None,
@@ -32,12 +32,6 @@ fn create(world: &mut World, text: &str, details: v1::NewTask, group: &str) {
         "{outcome:?}"
     );
     world.check();
-}
-
-fn message(world: &World, text: &str) -> v1::Task {
-    world
-        .state
-        .more_of_task(world.get(text).expect("it is there").seq)
 }
 
 fn claimed(world: &mut World, claim_id: &str) -> Vec<String> {
@@ -61,9 +55,13 @@ fn carried_fields_come_back_and_a_retry_may_have_others() {
     };
     create(&mut world, "a", traced("00-1"), "");
     create(&mut world, "a", traced("00-2"), "");
-    let shown = message(&world, "a");
-    assert_eq!((&*shown.traceparent, &*shown.kind), ("00-1", ""));
-    assert_eq!(shown.labels, ["customer=7"]);
+    let shown = world.state.get(&name("ns"), &id("a")).unwrap();
+    let trace = v1::Task {
+        traceparent: "00-1".into(),
+        ..v1::Task::default()
+    };
+    assert_eq!(shown.carried.bytes(), trace.encode_to_vec());
+    assert_eq!(shown.task.labels, ["customer=7"]);
 }
 
 #[test]
@@ -83,7 +81,7 @@ fn tasks_are_listed_and_cancelled_by_their_labels() {
             .list((&name("ns"), &name("q")), &[], &labels, 0, 9, false);
         page.tasks
             .iter()
-            .map(|task| task.id.to_string())
+            .map(|shown| shown.task.id.clone())
             .collect::<Vec<_>>()
     };
     assert_eq!(list(&world, &[]), ["a", "b", "c"]);
@@ -188,7 +186,7 @@ fn progress_outlives_a_crash_and_goes_to_the_next_attempt() {
     world.pass(30_000);
     world.pass(10_000);
     assert_eq!(claimed(&mut world, "2"), ["a"]);
-    assert_eq!(message(&world, "a").progress, "page 7");
+    assert_eq!(world.message("a").progress, "page 7");
 }
 
 #[test]

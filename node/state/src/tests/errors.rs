@@ -39,8 +39,7 @@ fn end(world: &mut World, text: &str, action: SettleAction) {
 }
 
 fn errors(world: &World, text: &str) -> Vec<(u64, String)> {
-    let seq = world.get(text).expect("there is one").seq;
-    let errors = world.state.more_of_task(seq).errors.into_iter();
+    let errors = world.message(text).errors.into_iter();
     errors
         .map(|error| (error.failed_ms, error.message))
         .collect()
@@ -161,10 +160,9 @@ fn a_claim_takes_no_more_than_an_answer_holds_with_all_errors() {
     }
     let again = world.claim(claim("again"));
     assert!(again.len() > 400, "{}", again.len());
-    let more = again
+    let tasks = again
         .iter()
-        .map(|one| world.state.more_of_task(one.task.seq));
-    let more: usize = more.map(|more| more.encoded_len()).sum();
-    let bytes = postcard::to_stdvec(&again).expect("plain values").len() + more;
+        .map(|one| world.message(&one.task.id.to_string()));
+    let bytes: usize = tasks.map(|task| task.encoded_len()).sum();
     assert!(bytes <= ANSWER_BYTES_MAX, "{bytes}");
 }

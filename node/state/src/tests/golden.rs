@@ -14,7 +14,7 @@ use super::super::encoded::Encoded;
 use super::super::id::Key;
 use super::super::record::effects::{CreateTask, Effect};
 use super::super::tables::{Meta, Reservation};
-use super::super::task::details::{Details, DetailsRow};
+use super::super::task::details::DetailsRow;
 use super::super::task::errors::{ErrorsRow, PastError};
 use super::super::task::groups::{Turn, TurnRow};
 use super::super::task::queue::{QueueRow, Totals};
@@ -23,6 +23,7 @@ use super::super::task::rules::RulesRow;
 use super::super::task::tie::{ParentRow, TieRow};
 use super::super::task::unique::KeyRow;
 use super::*;
+use crate::old::answers::Counters;
 use crate::testing::golden::Golden;
 
 fn new_task() -> NewTask {
@@ -188,14 +189,7 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
                 existed: true,
             })]),
         ),
-        (
-            "claimed",
-            Outcome::Claimed(vec![Claimed {
-                task: view(),
-                token: Token(2),
-                lease_ms: 3,
-            }]),
-        ),
+        ("claimed", Outcome::Claimed(Vec::new())),
         (
             "settled",
             Outcome::Settled(vec![Ok(Settled {
@@ -211,7 +205,19 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
         ),
     ];
     for (what, outcome) in outcomes {
-        golden.line(&format!("outcome/{what}"), outcome);
+        let what = format!("outcome/{what}");
+        if let Outcome::Claimed(_) = outcome {
+            // This outcome keeps its number. Its tasks travel in the answer to a claim alone, in this form.
+            let number = postcard::to_stdvec(&outcome).unwrap()[0];
+            let claimed = Claimed {
+                task: view(),
+                token: Token(2),
+                lease_ms: 3,
+            };
+            golden.line(&what, (number, vec![claimed]));
+        } else {
+            golden.line(&what, outcome);
+        }
     }
     for (what, rejection) in rejections {
         golden.line(&format!("rejection/{what}"), rejection);
@@ -223,15 +229,13 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
             Scheduled, Available, Running, Retryable, Completed, Discarded,
         ],
     );
-    golden.line(
-        "stats",
-        QueueStats {
-            scheduled: 1,
-            available: 2,
-            oldest_available_ms: 3,
-            ..QueueStats::default()
-        },
-    );
+    let mut stats = v1::QueueStatsResponse {
+        scheduled: 1,
+        available: 2,
+        oldest_available_ms: 3,
+        ..Default::default()
+    };
+    golden.line("stats", Counters::take(&mut stats));
     let running = row::Running {
         deadline_ms: 1,
         holder: Arc::new(row::Holder {
@@ -530,7 +534,7 @@ fn level_5(golden: &mut Golden) {
         ..Meta::default()
     };
     golden.line("5/meta", meta);
-    let details = Details::of(&v1::NewTask {
+    let details = details_of(&v1::NewTask {
         labels: vec!["l".into()],
         run_ms_max: 300,
         start_by_ms: 7,

@@ -176,7 +176,7 @@ fn every_one_of_many_tasks_is_found_by_its_id_in_its_namespace() {
     for n in 0..20_000 {
         let text = format!("t{n}");
         let other = world.state.get(&name("other"), &id(&text)).expect("there");
-        assert_eq!((other.id, &*other.kind), (id(&text), "call"));
+        assert_eq!((other.task.id, &*other.task.kind), (text.clone(), "call"));
         assert_eq!(world.get(&text).expect("there").kind, "mail");
     }
     assert_eq!(world.get("t20000"), None);

@@ -9,6 +9,7 @@ use super::command::{
 use super::id::{Name, TaskId, Token};
 use super::{At, Bounds, State};
 use crate::load::Loader;
+use crate::old::answers::TaskView;
 use crate::testing::*;
 
 mod cancels;

@@ -239,7 +239,7 @@ fn compare(world: &World, model: &Model) -> Result<(), TestCaseError> {
         let Some(view) = world.get(&task.id) else {
             return Err(TestCaseError::fail(format!("no {}", task.id)));
         };
-        let errors = world.state.more_of_task(view.seq).errors.into_iter();
+        let errors = world.message(&task.id).errors.into_iter();
         let errors = errors.map(|error| (error.failed_ms, error.message));
         prop_assert_eq!(errors.collect::<Vec<_>>(), task.errors.clone());
         let has_last = matches!(task.state, TaskState::Running | TaskState::Completed);

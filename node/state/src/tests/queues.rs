@@ -50,8 +50,7 @@ impl World {
     }
 
     fn waits_for(&self, text: &str) -> Wait {
-        let task = self.get(text).unwrap();
-        Wait::try_from(self.state.more_of_task(task.seq).waits_for).unwrap()
+        self.message(text).waits_for()
     }
 }
 

@@ -15,7 +15,7 @@ fn pages_walk_a_queue_by_sequence() {
         let page = world
             .state
             .list((&name("ns"), &name("q")), &[], &[], after, 3, false);
-        seen.extend(page.tasks.iter().map(|view| view.id.to_string()));
+        seen.extend(page.tasks.iter().map(|shown| shown.task.id.clone()));
         after = page.next_after_seq;
         if after == 0 {
             break;
@@ -40,7 +40,7 @@ fn a_list_can_be_narrowed_to_states() {
     assert_eq!(
         page.tasks
             .iter()
-            .map(|view| view.id.to_string())
+            .map(|shown| shown.task.id.clone())
             .collect::<Vec<_>>(),
         ["t0", "t1"]
     );
@@ -100,7 +100,7 @@ fn a_page_ends_before_its_bytes_are_more_than_an_answer_holds() {
     let (mut after, mut seen) = (0, 0);
     loop {
         let page = list(after, true);
-        let bytes: u64 = page.tasks.iter().map(|task| task.payload_bytes).sum();
+        let bytes: u64 = page.tasks.iter().map(|task| task.task.payload_bytes).sum();
         assert!(bytes <= ANSWER_BYTES_MAX as u64 && !page.tasks.is_empty());
         seen += page.tasks.len();
         after = page.next_after_seq;
@@ -121,7 +121,7 @@ fn only_full_pages_have_results() {
         let mut page = world
             .state
             .list((&name("ns"), &name("q")), &[], &[], 0, 9, full);
-        page.tasks.remove(0).result
+        page.tasks.remove(0).task.result
     };
     assert_eq!(result(true), "fine");
     assert_eq!(result(false), "");
@@ -211,8 +211,8 @@ fn a_survey_names_the_fullest_queues_and_those_that_wait_longest() {
     assert_eq!(survey.tasks[TaskState::Available as usize], 48);
     assert_eq!(survey.tasks[TaskState::Completed as usize], 1);
     let mut names = |max| {
-        let views = world.state.queue_views(&survey.choose(max), now_ms);
-        let names = views.iter().map(|view| view.queue.to_string());
+        let chosen = survey.choose(max).into_iter();
+        let names = chosen.map(|id| world.state.listed_queue(id, now_ms).unwrap().queue);
         names.collect::<Vec<_>>()
     };
     assert_eq!(names(4), ["q01", "q02", "q17"]);

@@ -119,8 +119,7 @@ fn a_group_runs_as_many_tasks_as_it_may_and_others_go_on() {
     assert_eq!(available(&world), 3);
     assert_eq!(world.next("c1", 9), "a1 b1 a2");
     assert_eq!((available(&world), world.next("c2", 9)), (0, String::new()));
-    let a3 = world.get("a3").unwrap().seq;
-    let waits_for = world.state.more_of_task(a3).waits_for;
+    let waits_for = world.message("a3").waits_for;
     assert_eq!(waits_for, Wait::GroupLimit as i32);
     world.state.take_gained();
     world.end("a1", fail());
@@ -187,8 +186,7 @@ fn a_parent_waits_for_all_its_children_and_sees_how_many_failed() {
     world.act("p4", Action::Delete).unwrap();
     world.end("p3", complete());
     assert_eq!(world.state_of("report"), TaskState::Available);
-    let seq = world.get("report").unwrap().seq;
-    let more = world.state.more_of_task(seq);
+    let more = world.message("report");
     assert_eq!((more.children, more.children_failed), (0, 2));
     let late = world.tied(&[("p5", "", "report")]);
     assert_eq!(late, [Err(Rejection::ParentStarted { id: id("report") })]);
@@ -219,9 +217,8 @@ fn a_parent_waits_again_for_children_that_run_again_before_it_has_started() {
     assert_eq!(world.state_of("report"), TaskState::Pending);
     assert_eq!(world.next("c2", 9), "p1");
     world.end("p1", discard());
-    let seq = world.get("report").unwrap().seq;
     let children = |world: &World| {
-        let more = world.state.more_of_task(seq);
+        let more = world.message("report");
         (more.children, more.children_failed)
     };
     assert_eq!(children(&world), (0, 1));
@@ -323,8 +320,7 @@ fn a_create_without_ties_of_a_task_that_has_some_is_a_duplicate() {
 }
 
 fn children_failed(world: &World) -> u32 {
-    let parent = world.get("parent").expect("there").seq;
-    world.state.more_of_task(parent).children_failed
+    world.message("parent").children_failed
 }
 
 #[test]

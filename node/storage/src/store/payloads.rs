@@ -11,7 +11,7 @@ use tokio::task::spawn_blocking;
 
 use super::{Shared, Store};
 use limits::PAYLOADS_READ_BYTES_MAX;
-use state::command::TaskView;
+use state::task::show::Shown;
 
 /// Time after which a call into sled counts as hung. The process then ends.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -35,7 +35,7 @@ impl Store {
     /// Returns the payloads of these tasks in order, with `None` for tasks that have finished meanwhile.
     pub async fn payloads<'a>(
         &self,
-        tasks: impl ExactSizeIterator<Item = &'a TaskView>,
+        tasks: impl ExactSizeIterator<Item = &'a Shown>,
     ) -> io::Result<Vec<Option<Bytes>>> {
         let mut payloads = vec![None; tasks.len()];
         // The place in the answer, and what to read for it.

@@ -17,9 +17,10 @@ use crate::snapshot::{Look, SnapshotHandle, survey};
 use crate::step::watch::{Watcher, Watching, watch as watch_steps};
 use crate::step::{Act, Step as DiskStep};
 use limits::{PAYLOADS_FRESH_BYTES_MAX, PAYLOADS_MEMORY_BYTES_MAX};
-use state::command::{Claim, Command, Create, Entry, Lease, NewTask, Settle, TaskState, TaskView};
+use state::command::{Claim, Command, Create, Entry, Lease, NewTask, Settle, TaskState};
 use state::hash::of_payload;
 use state::id::{TaskId, Token};
+use state::task::show::Shown;
 use state::testing::{START_MS, claim_of, complete, id, name, task};
 
 const LARGE: usize = 1 << 20;
@@ -131,7 +132,7 @@ impl Member {
         Ok(cut.expect("something new"))
     }
 
-    fn view(&self, n: usize) -> TaskView {
+    fn view(&self, n: usize) -> Shown {
         let task = self
             .store
             .read(|state| state.get(&name("ns"), &id(&format!("t{n}"))));

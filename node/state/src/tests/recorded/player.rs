@@ -147,7 +147,7 @@ impl Player {
 
     fn details(&mut self, world: &World) -> Option<Box<Details>> {
         let now_ms = world.wall_time_ms;
-        Details::of(&v1::NewTask {
+        details_of(&v1::NewTask {
             labels: match self.below(3) {
                 0 => vec![format!("l{}", self.below(4))],
                 _ => Vec::new(),
