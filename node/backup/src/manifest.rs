@@ -294,7 +294,7 @@ impl Described {
         let members = view.members.into_iter();
         Ok(Described {
             log_id: header.position,
-            wall_time_ms: header.meta.wall_time_ms,
+            wall_time_ms: header.meta.wall_time_ms.0,
             membership: Membership {
                 log_id: view.log_id.map(|at| Position {
                     term: at.term,

@@ -127,7 +127,7 @@ impl Running {
     /// Returns the index of the last applied entry, and the store's clock in milliseconds.
     pub fn applied(&self) -> (u64, u64) {
         let applied = self.state.progress().borrow().applied;
-        let wall_time_ms = self.state.read(|state| state.tables().meta.wall_time_ms);
+        let wall_time_ms = self.state.read(|state| state.wall_time_ms());
         (applied.map_or(0, |applied| applied.index), wall_time_ms)
     }
 

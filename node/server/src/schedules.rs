@@ -12,6 +12,7 @@ use super::page_token;
 use limits::*;
 use service::request::{ListSchedules, Request, Response, Schedules};
 use service::schedules::next_tick::next_tick;
+use state::clocks::WallTime;
 use state::command::{Command, Outcome, Rejection};
 use state::id::Name;
 use state::schedule::command::{Change, Set};
@@ -142,14 +143,14 @@ fn changed(response: Response) -> Answered<Option<ScheduleRow>> {
 
 fn shown(namespace: &str, row: &ScheduleRow) -> v1::Schedule {
     let last_id = match row.last_ms {
-        0 => String::new(),
+        WallTime::NONE => String::new(),
         last_ms => row.task_id(last_ms).to_string(),
     };
     v1::Schedule {
         namespace: namespace.to_owned(),
         name: row.name.to_string(),
-        next_ms: row.next_ms,
-        last_ms: row.last_ms,
+        next_ms: row.next_ms.0,
+        last_ms: row.last_ms.0,
         last_id,
         ..v1::Schedule::decode(&row.definition[..]).unwrap_or_default()
     }

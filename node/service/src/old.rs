@@ -190,3 +190,6 @@ fn in_order(sample: &mut v1::QueueSample) -> [&mut u64; 5] {
         &mut sample.failed_total,
     ]
 }
+
+#[cfg(test)]
+mod tests;

@@ -17,6 +17,7 @@ use limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX, CALL_MS_MAX};
 use raft::consensus::Role;
 use state::State;
 use state::access::{Caller, Right};
+use state::clocks::WallTime;
 use state::command::{Command, CreateTasks, Extras, NewTask, Outcome, Rejection};
 use state::creates;
 use state::id::{Name, TaskId};
@@ -48,7 +49,7 @@ pub async fn run(service: Weak<Service>) {
         let Some(now) = leader.clock.stamp() else {
             continue;
         };
-        let wait_ms = due_ms.map(|due_ms| due_ms.saturating_sub(now.wall_time_ms));
+        let wait_ms = due_ms.map(|due_ms| due_ms.since(WallTime(now.wall_time_ms)));
         let is_refused = wait_ms == Some(0) && leader.tick(now.wall_time_ms).await.is_err();
         drop(leader);
         let sleep = match wait_ms {
@@ -159,9 +160,9 @@ impl Service {
 /// Returns what a leader proposes for a schedule that is due.
 pub fn tick_of(namespace: Name, row: &ScheduleRow, now_ms: u64) -> Tick {
     let schedule = schedule(&row.definition);
-    let next_ms = after(&schedule, row.next_ms, now_ms);
+    let next_ms = after(&schedule, row.next_ms.0, now_ms);
     let queue = queue_of(&schedule);
-    let tasks = match row.next_ms <= now_ms {
+    let tasks = match row.next_ms <= WallTime(now_ms) {
         true => vec![task_of(schedule, row.task_id(row.next_ms))],
         // The clock was set back since the tick was computed, so the tick is still to come.
         false => Vec::new(),

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use prost::Message;
 use taskstore_api::v1;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
@@ -23,7 +22,7 @@ use raft::transport::peers::Peers;
 use raft::transport::wire::Facts;
 use state::command::{
     Act, Action, Claim, Claimed, Command, Create, CreateTasks, Extras, Filter, Lease, NewTask,
-    Outcome, Rejection, Settle, SettleAction, Target, TaskState,
+    Outcome, Rejection, Settle, SettleAction, Target,
 };
 use state::id::{Key, Name, TaskId, Token};
 use state::record::command::{Effect, Held};
@@ -714,10 +713,12 @@ async fn an_acquire_that_is_sent_again_is_told_what_is_left_of_the_lease() {
     // Lease time goes on with the entry of each copy.
     let again = async |n| {
         tokio::time::sleep(Duration::from_millis(5)).await;
-        let (_, more) = cluster.ask(n, acquire("a")).await.unwrap().parts();
-        let acquired = v1::RecordAcquired::decode(&*more[0]).unwrap();
-        assert_eq!(acquired.lease_token, token);
-        acquired.lease_ms
+        let answer = cluster.ask(n, acquire("a")).await;
+        let Ok(Response::Acquired { written, lease_ms }) = answer else {
+            panic!("{answer:?}");
+        };
+        assert_eq!(written.revision, token);
+        lease_ms
     };
     let (sooner, later) = (again(leader).await, again(follower).await);
     assert!(

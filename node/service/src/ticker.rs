@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::clock::Clock;
 use super::proposer::Proposer;
 use raft::consensus::{Consensus, Role};
+use state::clocks::{LeaseTime, WallTime};
 use state::command::Command;
 use storage::store::Store;
 
@@ -32,10 +33,10 @@ pub async fn run(consensus: Consensus, state: Arc<Store>, clock: Clock, proposer
         let is_set_back = now.wall_time_ms < applied_ms;
         let lease = due
             .lease_time_ms
-            .map(|at| at.saturating_sub(now.lease_time_ms));
+            .map(|at| at.since(LeaseTime(now.lease_time_ms)));
         let wall = due
             .wall_time_ms
-            .map(|at| at.saturating_sub(now.wall_time_ms));
+            .map(|at| at.since(WallTime(now.wall_time_ms)));
         match lease.into_iter().chain(wall).min() {
             wait_ms if wait_ms == Some(0) || is_set_back => {
                 if let Ok(outcome) = proposer.propose(Command::Tick) {

@@ -6,9 +6,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::access::{Caller, Right};
+use super::clocks::{LeaseTime, WallTime};
 use super::command::{Command, Entry, Lease, Outcome, Settle};
 use super::encoded::Encoded;
 use super::id::{Name, Token};
+use super::numbers::QueueId;
 use super::record::index::RecordIndex;
 use super::schedule::row::ScheduleIndex;
 use super::tables::Tables;
@@ -99,7 +101,7 @@ pub struct State {
     pub(super) schedule_index: ScheduleIndex,
     pub(super) bounds: Bounds,
     /// Finished rows of these queues are more than the bound.
-    pub(super) overfull: BTreeSet<u32>,
+    pub(super) overfull: BTreeSet<QueueId>,
     /// Tasks that were finished since they were last asked for, by their `seq`.
     pub(super) finished_now: Vec<u64>,
     /// The token of the leases that the entry gives which is being applied. No worker can know it yet.
@@ -134,7 +136,7 @@ impl State {
         std::mem::swap(&mut self.effects, effects);
         self.new_token = at.token();
         self.next(at);
-        self.advance(entry.lease_time_ms, entry.wall_time_ms);
+        self.advance(LeaseTime(entry.lease_time_ms), WallTime(entry.wall_time_ms));
         let mut outcomes = Vec::with_capacity(entry.commands.len());
         for command in entry.commands {
             self.next(at);
@@ -214,11 +216,11 @@ impl State {
     }
 
     pub fn lease_time_ms(&self) -> u64 {
-        self.tables.meta.lease_time_ms
+        self.tables.meta.lease_time_ms.0
     }
 
     pub fn wall_time_ms(&self) -> u64 {
-        self.tables.meta.wall_time_ms
+        self.tables.meta.wall_time_ms.0
     }
 
     /// A consistent copy that later changes do not touch, at the cost of a few pointers.

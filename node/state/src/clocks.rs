@@ -1,5 +1,5 @@
 //! The clocks of the state and what they move: leases that ran out, tasks that are due, finished rows that are
-//! old, records past their end. All of it happens at the start of an entry, so many items at most per entry.
+//! old, records past their end. All of it happens at the start of an entry, up to a limit of items for each entry.
 //!
 //! | Clock | Runs | For |
 //! |---|---|---|
@@ -7,13 +7,30 @@
 //! | wall time | as the leader's system clock; from feature level 2 on it goes back with it | `not_before`, ages |
 //! | delay time | as wall time, but never back | waits and TTLs, from feature level 2 on |
 
+use serde::{Deserialize, Serialize};
+
 use super::State;
 
 macro_rules! clocks {
     ($($moment:ident),*) => {$(
-        /// A moment of one clock, in milliseconds. The compiler refuses to compare it with that of another clock.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-        pub(crate) struct $moment(pub u64);
+        /// A moment of one clock, in milliseconds, and persisted as the bare number. The compiler refuses to compare it
+        /// with that of another clock.
+        #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+        pub struct $moment(pub u64);
+
+        impl $moment {
+            /// Stands for no moment in a row.
+            pub const NONE: $moment = $moment(0);
+
+            pub fn after(self, ms: u64) -> $moment {
+                $moment(self.0.saturating_add(ms))
+            }
+
+            /// Milliseconds since another moment; 0 if that is later.
+            pub fn since(self, earlier: $moment) -> u64 {
+                self.0.saturating_sub(earlier.0)
+            }
+        }
     )*};
 }
 
@@ -22,17 +39,18 @@ clocks!(LeaseTime, WallTime, DelayTime);
 /// The earliest moment of each clock at which an entry would move something.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Deadlines {
-    pub lease_time_ms: Option<u64>,
-    pub wall_time_ms: Option<u64>,
+    pub lease_time_ms: Option<LeaseTime>,
+    pub wall_time_ms: Option<WallTime>,
     /// The wall time at which the leader should look at the schedules.
-    pub schedule_ms: Option<u64>,
+    pub schedule_ms: Option<WallTime>,
 }
 
 /// The moment of an entry.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Now {
-    pub wall_time_ms: u64,
-    pub delay_time_ms: u64,
+    pub lease_time_ms: LeaseTime,
+    pub wall_time_ms: WallTime,
+    pub delay_time_ms: DelayTime,
     pub level: u32,
 }
 
@@ -40,17 +58,18 @@ impl State {
     pub(super) fn now(&self) -> Now {
         let meta = &self.tables.meta;
         Now {
+            lease_time_ms: meta.lease_time_ms,
             wall_time_ms: meta.wall_time_ms,
             delay_time_ms: meta.delay_time_ms,
             level: meta.feature_level,
         }
     }
 
-    pub(super) fn advance(&mut self, lease_time_ms: u64, wall_time_ms: u64) {
+    pub(super) fn advance(&mut self, lease_time_ms: LeaseTime, wall_time_ms: WallTime) {
         let meta = &mut self.tables.meta;
         meta.lease_time_ms = meta.lease_time_ms.max(lease_time_ms);
         if meta.feature_level >= 2 {
-            meta.delay_time_ms += wall_time_ms.saturating_sub(meta.wall_time_ms);
+            meta.delay_time_ms.0 += wall_time_ms.since(meta.wall_time_ms);
             meta.wall_time_ms = wall_time_ms;
         } else {
             meta.wall_time_ms = meta.wall_time_ms.max(wall_time_ms);
@@ -73,16 +92,16 @@ impl State {
         let starts_again = index.starts_again.first().map(|(at, _)| *at);
         let ends = self.record_index.ends.first();
         let moments = [
-            index.due.first().map(|(at, _)| at.0),
-            delays.map(|until| meta.wall_time_at(until.0)),
-            starts_again.map(|at| meta.wall_time_at(at.0)),
+            index.due.first().map(|(at, _)| *at),
+            delays.map(|until| meta.wall_time_at(until)),
+            starts_again.map(|at| meta.wall_time_at(at)),
             ends.map(|row| meta.wall_time_at(row.end_ms)),
-            index.kept_until.first().map(|(until, _)| until.0),
-            with_payload.map(|(ended, _)| ended.0.saturating_add(discarded_ms_max)),
-            (!self.overfull.is_empty()).then_some(0),
+            index.kept_until.first().map(|(until, _)| *until),
+            with_payload.map(|(ended, _)| ended.after(discarded_ms_max)),
+            (!self.overfull.is_empty()).then_some(WallTime(0)),
         ];
         let leases = [
-            index.leases.first().map(|(deadline, _)| deadline.0),
+            index.leases.first().map(|(deadline, _)| *deadline),
             self.record_index.first_deadline_ms(),
             self.all_writes_forgotten_at_ms(),
         ];

@@ -16,6 +16,7 @@ use super::access::row::AccessRow;
 pub use super::creates::{CreateTasks, Extras, Tie, Unique};
 use super::encoded::Encoded;
 use super::id::{Key, Name, TaskId, Token};
+use super::numbers::Seq;
 pub use super::old::creates::Create;
 use super::old::creates::Tasks;
 use super::record::command::{Refused, Write, Written};
@@ -325,7 +326,7 @@ impl<T> Claimed<T> {
 /// Names a task that a claim has got. Every member applies the claim, and only the leader makes an answer of it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Picked {
-    pub seq: u64,
+    pub seq: Seq,
     pub namespace: Name,
     pub id: TaskId,
 }

@@ -25,7 +25,7 @@ pub mod id;
 pub mod load;
 mod members;
 mod names;
-mod numbers;
+pub mod numbers;
 pub mod old;
 mod raise;
 pub mod record;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::access::row::AccessRow;
 use super::id::Name;
-use super::numbers::Numbers;
+use super::numbers::{NamespaceId, Numbers, QueueId};
 use super::record::remembered::WriteRow;
 use super::record::row::RecordRow;
 use super::row::Row;
@@ -23,7 +23,7 @@ pub struct Unfit(pub String);
 
 impl State {
     /// Whether a row can be of this namespace, and have this revision.
-    fn is_known(&self, namespace: u32, revision: u64) -> bool {
+    fn is_known(&self, namespace: NamespaceId, revision: u64) -> bool {
         let is_known = self.tables.namespaces.contains_key(&namespace);
         is_known && revision <= self.revision()
     }
@@ -69,7 +69,7 @@ impl Loader {
                 state.set_tie(row.into_owned());
             }
             Row::Turn(row) => {
-                let queue = state.index.queues.get(row.queue as usize);
+                let queue = state.index.queues.get(row.queue.0 as usize);
                 let group = queue.and_then(|queue| queue.groups.get(&row.group));
                 tables.turns.check_next(&row, group.is_some())?;
                 state.set_turn(row.into_owned());
@@ -97,8 +97,8 @@ impl Loader {
         Ok(())
     }
 
-    fn namespace(&mut self, id: u32, name: Name) -> Result<(), Unfit> {
-        if !self.is_next(&self.state.index.namespace_numbers, id)
+    fn namespace(&mut self, id: NamespaceId, name: Name) -> Result<(), Unfit> {
+        if !self.is_next(&self.state.index.namespace_numbers, id.0)
             || self.state.index.namespace(&name).is_some()
         {
             return Err(Unfit(format!(
@@ -111,7 +111,7 @@ impl Loader {
     }
 
     fn queue(&mut self, row: QueueRow) -> Result<(), Unfit> {
-        let is_next = self.is_next(&self.state.index.queue_numbers, row.id);
+        let is_next = self.is_next(&self.state.index.queue_numbers, row.id.0);
         let State { tables, index, .. } = &mut self.state;
         let known = tables.namespaces.contains_key(&row.namespace);
         if !is_next || !known || index.queue(row.namespace, &row.name).is_some() {
@@ -129,8 +129,8 @@ impl Loader {
         let clock_goes_back = self.state.feature_level() >= 2;
         let State { tables, index, .. } = &mut self.state;
         let last = tables.tasks.last();
-        let (last, last_ms) = last.map_or((0, 0), |row| (row.seq, row.created_ms));
-        let Some(queue) = index.queues.get_mut(row.queue as usize) else {
+        let (last, last_ms) = last.map_or_else(Default::default, |row| (row.seq, row.created_ms));
+        let Some(queue) = index.queues.get_mut(row.queue.0 as usize) else {
             return Err(Unfit(format!(
                 "task {} names queue {}, which is not there",
                 row.seq, row.queue
@@ -139,7 +139,7 @@ impl Loader {
         row.texts = share(&mut queue.texts, &row.texts.kind, &row.texts.content_type);
         let namespace = queue.namespace;
         if row.seq <= last
-            || row.seq > tables.meta.last_seq
+            || row.seq.0 > tables.meta.last_seq
             || (row.created_ms < last_ms && !clock_goes_back)
             || index.task(&tables.tasks, namespace, &row.id).is_some()
         {
@@ -163,7 +163,7 @@ impl Loader {
         Ok(())
     }
 
-    fn forgotten(&mut self, namespace: u32, revision: u64) -> Result<(), Unfit> {
+    fn forgotten(&mut self, namespace: NamespaceId, revision: u64) -> Result<(), Unfit> {
         let forgotten = &self.state.tables.records.forgotten;
         if !self.state.is_known(namespace, revision) || forgotten.contains_key(&namespace) {
             return Err(Unfit(format!(
@@ -220,9 +220,9 @@ impl Loader {
             )));
         }
         for queue in 0..self.state.index.queues.len() as u32 {
-            self.state.note_overfull(queue);
+            self.state.note_overfull(QueueId(queue));
         }
-        let namespaces: Vec<u32> = self.state.tables.namespaces.keys().copied().collect();
+        let namespaces: Vec<NamespaceId> = self.state.tables.namespaces.keys().copied().collect();
         for namespace in namespaces {
             self.state.note_empty(namespace);
         }

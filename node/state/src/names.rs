@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::State;
 use super::command::{Limit, Rejection};
 use super::id::Name;
+use super::numbers::{NamespaceId, QueueId};
 use super::task::queue::{QueueRow, Totals};
 
 impl State {
@@ -19,12 +20,12 @@ impl State {
     }
 
     /// The number that a new namespace will have.
-    pub(super) fn next_namespace(&self) -> u32 {
+    pub(super) fn next_namespace(&self) -> NamespaceId {
         let gives_way = self.index.empty.first();
         let gives_way = gives_way.filter(|_| self.is_full_of_namespaces());
         gives_way
             .copied()
-            .unwrap_or(self.index.namespace_numbers.next())
+            .unwrap_or(NamespaceId(self.index.namespace_numbers.next()))
     }
 
     fn is_full_of_namespaces(&self) -> bool {
@@ -32,7 +33,7 @@ impl State {
     }
 
     /// Returns the number of the namespace, which is made if it is not there. It is about to get a row.
-    pub(super) fn add_namespace(&mut self, name: &Name) -> u32 {
+    pub(super) fn add_namespace(&mut self, name: &Name) -> NamespaceId {
         if let Some(id) = self.index.namespace(name) {
             self.index.empty.remove(&id);
             return id;
@@ -53,7 +54,7 @@ impl State {
     }
 
     /// A namespace that has no queue, record or schedule can have marks of records that were removed.
-    fn forget_namespace(&mut self, id: u32) {
+    fn forget_namespace(&mut self, id: NamespaceId) {
         self.forget_marks(id);
         self.tables.meta.namespace_forgotten = self.revision();
         if let Some(name) = self.tables.namespaces.remove(&id) {
@@ -62,7 +63,7 @@ impl State {
     }
 
     /// Notes whether the namespace has lost its last row.
-    pub(super) fn note_empty(&mut self, namespace: u32) {
+    pub(super) fn note_empty(&mut self, namespace: NamespaceId) {
         if self.feature_level() < 5 {
             return;
         }
@@ -75,12 +76,12 @@ impl State {
     }
 
     /// Another create may have added namespace and queue since the check.
-    pub(super) fn add_queue(&mut self, namespace: &Name, name: Name) -> u32 {
+    pub(super) fn add_queue(&mut self, namespace: &Name, name: Name) -> QueueId {
         let namespace = self.add_namespace(namespace);
         if let Some(id) = self.index.queue(namespace, &name) {
             return id;
         }
-        let id = self.index.queue_numbers.next();
+        let id = QueueId(self.index.queue_numbers.next());
         let row = QueueRow {
             id,
             namespace,
@@ -93,8 +94,8 @@ impl State {
     }
 
     /// Forgets a queue that has neither tasks nor rules.
-    pub(super) fn forget_empty_queue(&mut self, id: u32) {
-        let has_tasks = !self.index.queues[id as usize].tasks.is_empty();
+    pub(super) fn forget_empty_queue(&mut self, id: QueueId) {
+        let has_tasks = !self.index.queues[id].tasks.is_empty();
         if self.feature_level() < 5 || has_tasks || self.tables.rules.contains_key(&id) {
             return;
         }

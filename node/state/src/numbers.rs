@@ -1,7 +1,43 @@
-//! Numbers of namespaces and queues. Rows name them, so they stay small: a number that is free again is given next.
+//! The numbers by which rows name tasks, queues and namespaces. Each kind has a type, and is persisted as the bare number.
 
 use std::collections::BTreeSet;
+use std::fmt;
 
+use serde::{Deserialize, Serialize};
+
+macro_rules! numbers {
+    ($($(#[$doc:meta])* $name:ident($bits:ty);)*) => {$(
+        $(#[$doc])*
+        #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        pub struct $name(pub $bits);
+
+        impl $name {
+            pub const MIN: $name = $name(0);
+            pub const MAX: $name = $name(<$bits>::MAX);
+        }
+
+        impl From<$name> for u64 {
+            fn from(number: $name) -> u64 {
+                number.0.into()
+            }
+        }
+
+        impl fmt::Display for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                self.0.fmt(f)
+            }
+        }
+    )*};
+}
+
+numbers! {
+    /// The number of a task, in the order of creation and never given again. Other crates get the bare number.
+    Seq(u64);
+    QueueId(u32);
+    NamespaceId(u32);
+}
+
+/// Gives out the numbers of queues or of namespaces. Rows name them, so they stay small: a free one is given next.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Numbers {
     /// All numbers from here on are free, and the one before is taken.

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use super::State;
+use super::numbers::{NamespaceId, QueueId};
 use super::task::rules::{Rules, RulesRow};
 
 impl State {
@@ -14,11 +15,11 @@ impl State {
         if before < 5 && level >= 5 {
             self.count_starts_anew(before);
             self.note_results();
-            let queues: Vec<u32> = self.tables.queues.keys().copied().collect();
+            let queues: Vec<QueueId> = self.tables.queues.keys().copied().collect();
             for queue in queues {
                 self.forget_empty_queue(queue);
             }
-            let namespaces: Vec<u32> = self.tables.namespaces.keys().copied().collect();
+            let namespaces: Vec<NamespaceId> = self.tables.namespaces.keys().copied().collect();
             for namespace in namespaces {
                 self.note_empty(namespace);
             }

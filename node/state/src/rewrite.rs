@@ -1,5 +1,6 @@
 //! The state under a new incarnation: what a restore and the recovery of a lost majority go on from.
 
+use super::numbers::Seq;
 use super::{At, State};
 
 impl State {
@@ -21,7 +22,7 @@ impl State {
         meta.revision = at.revision();
         meta.reservations.clear();
         self.note_members([member_id]);
-        let running: Vec<u64> = self.index.leases.iter().map(|(_, seq)| *seq).collect();
+        let running: Vec<Seq> = self.index.leases.iter().map(|(_, seq)| *seq).collect();
         let now = self.now();
         for seq in running {
             self.update(seq, |row| row.past_mut().phase = now.available());

@@ -10,6 +10,7 @@ use super::access::row::AccessRow;
 use super::hash;
 use super::id::Name;
 use super::load::Unfit;
+use super::numbers::{NamespaceId, QueueId, Seq};
 use super::record::remembered::WriteRow;
 use super::record::row::RecordRow;
 use super::schedule::row::ScheduleRow;
@@ -27,7 +28,7 @@ use super::task::unique::KeyRow;
 /// are only ever appended. Rows are loaded in the order of the variants, and in a table in the order of their keys.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Row<'a> {
-    Namespace(u32, Name),
+    Namespace(NamespaceId, Name),
     Queue(Cow<'a, QueueRow>),
     Task(Cow<'a, TaskRow>),
     /// From feature level 2 on.
@@ -35,7 +36,7 @@ pub enum Row<'a> {
     /// A record, or the mark of one that was removed.
     Record(Cow<'a, RecordRow>),
     /// A namespace, and the revision up to which its marks are gone.
-    Forgotten(u32, u64),
+    Forgotten(NamespaceId, u64),
     /// A write of the last minutes with its answer.
     Write(Cow<'a, WriteRow>),
     // From feature level 3 on:
@@ -76,13 +77,13 @@ macro_rules! keyed {
 
 // A row of each table, its key, and its bytes if the store has a limit for them.
 keyed! {
-    Key: KeyRow, u64 = |row| row.seq;
-    Tie: TieRow, u64 = |row| row.seq;
-    Turn: TurnRow, (u32, Arc<str>) = |row| (row.queue, row.group.clone());
-    Parent: ParentRow, u64 = |row| row.seq;
-    Schedule: ScheduleRow, (u32, Name) = |row| (row.namespace, row.name.clone()), row.bytes();
-    Errors: ErrorsRow, u64 = |row| row.seq, row.bytes();
-    Details: DetailsRow, u64 = |row| row.seq, row.bytes();
+    Key: KeyRow, Seq = |row| row.seq;
+    Tie: TieRow, Seq = |row| row.seq;
+    Turn: TurnRow, (QueueId, Arc<str>) = |row| (row.queue, row.group.clone());
+    Parent: ParentRow, Seq = |row| row.seq;
+    Schedule: ScheduleRow, (NamespaceId, Name) = |row| (row.namespace, row.name.clone()), row.bytes();
+    Errors: ErrorsRow, Seq = |row| row.seq, row.bytes();
+    Details: DetailsRow, Seq = |row| row.seq, row.bytes();
 }
 
 impl Row<'_> {

@@ -8,8 +8,10 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use super::access::row::AccessRow;
+use super::clocks::{DelayTime, LeaseTime, WallTime};
 use super::hash::RowsHash;
 use super::id::Name;
+use super::numbers::{NamespaceId, QueueId, Seq};
 use super::record::table::Records;
 use super::row::{Counts, PayloadFacts, Row};
 use super::schedule::row::ScheduleRow;
@@ -26,13 +28,13 @@ use super::task::unique::KeyRow;
 #[derive(Debug, Clone, Default)]
 pub struct Tables {
     pub meta: Meta,
-    pub namespaces: OrdMap<u32, Name>,
-    pub queues: OrdMap<u32, Arc<QueueRow>>,
+    pub namespaces: OrdMap<NamespaceId, Name>,
+    pub queues: OrdMap<QueueId, Arc<QueueRow>>,
     pub tasks: TaskRows,
     /// The unique keys of tasks that have one, by their `seq`.
     pub keys: Table<KeyRow>,
     /// The rules of those queues that have any, by queue.
-    pub rules: OrdMap<u32, Arc<RulesRow>>,
+    pub rules: OrdMap<QueueId, Arc<RulesRow>>,
     /// What binds tasks to others, by their `seq`.
     pub ties: Table<TieRow>,
     /// The turns of groups, by queue and group.
@@ -54,8 +56,8 @@ pub struct Tables {
 /// What is there once. Persisted as `old/meta.rs` says.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Meta {
-    pub lease_time_ms: u64,
-    pub wall_time_ms: u64,
+    pub lease_time_ms: LeaseTime,
+    pub wall_time_ms: WallTime,
     pub feature_level: u32,
     /// The revision of the last entry applied, with the incarnation in the high bits.
     pub revision: u64,
@@ -66,7 +68,7 @@ pub struct Meta {
     pub reservations: Vec<Reservation>,
     /// The sum of all steps ahead of the wall time. It never goes back, so a record that has ended does not return.
     /// Persisted from feature level 2 on.
-    pub delay_time_ms: u64,
+    pub delay_time_ms: DelayTime,
     /// The revision at which the last namespace was forgotten. Whoever followed its records has to list them again.
     /// Persisted from feature level 5 on.
     pub namespace_forgotten: u64,
@@ -81,14 +83,14 @@ pub struct Reservation {
 impl Default for Meta {
     fn default() -> Meta {
         Meta {
-            lease_time_ms: 0,
-            wall_time_ms: 0,
+            lease_time_ms: LeaseTime(0),
+            wall_time_ms: WallTime(0),
             feature_level: 1,
             revision: 0,
             last_seq: 0,
             members_reserved_to: 0,
             reservations: Vec::new(),
-            delay_time_ms: 0,
+            delay_time_ms: DelayTime(0),
             namespace_forgotten: 0,
         }
     }
@@ -96,9 +98,9 @@ impl Default for Meta {
 
 impl Meta {
     /// The wall time at which the delay time will be this.
-    pub fn wall_time_at(&self, delay_time_ms: u64) -> u64 {
-        let ahead = self.wall_time_ms.saturating_add(delay_time_ms);
-        ahead.saturating_sub(self.delay_time_ms)
+    pub fn wall_time_at(&self, delay_time_ms: DelayTime) -> WallTime {
+        let ahead = self.wall_time_ms.after(delay_time_ms.0);
+        WallTime(ahead.0.saturating_sub(self.delay_time_ms.0))
     }
 }
 
@@ -149,7 +151,7 @@ impl Tables {
 
     /// What the store holds as payload of this task, until it is finished.
     pub fn payload(&self, seq: u64) -> Option<PayloadFacts> {
-        self.tasks.get(seq)?.payload()
+        self.tasks.get(Seq(seq))?.payload()
     }
 
     /// All payloads that the store holds, in the order of their tasks.

@@ -17,9 +17,11 @@ use server::sites::Sites;
 use service::metrics::Metrics;
 use service::request::{Error, Here, MemberView, Records, Request, Response, Schedules};
 use service::{Door, Rules};
+use state::clocks::{DelayTime, WallTime};
 use state::command::*;
 use state::encoded::Encoded;
 use state::id::{Key, Name, TaskId, Token};
+use state::numbers::NamespaceId;
 use state::record::command::{Change, Changes, Effect, Record, Write, Written};
 use state::record::effects::ExtendLease;
 use state::schedule::row::ScheduleRow;
@@ -182,12 +184,12 @@ pub fn schedule() -> ScheduleRow {
         ..Default::default()
     };
     ScheduleRow {
-        namespace: 0,
+        namespace: NamespaceId(0),
         name: name("s"),
         revision: (1 << 48) + 8,
-        next_ms: 120_000,
-        due_ms: 120_000,
-        last_ms: 60_000,
+        next_ms: WallTime(120_000),
+        due_ms: DelayTime(120_000),
+        last_ms: WallTime(60_000),
         definition: definition.encode_to_vec().into(),
     }
 }

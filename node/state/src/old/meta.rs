@@ -6,11 +6,20 @@ use std::fmt;
 use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::clocks::{DelayTime, LeaseTime, WallTime};
 use crate::tables::{Meta, Reservation};
 
 /// The fields of `Meta` at feature level 1, and those that each later level has added.
-type MetaWritten<'a> = (u64, u64, u32, u64, u64, u64, Cow<'a, [Reservation]>);
-type MetaWrittenSince2 = (u64,);
+type MetaWritten<'a> = (
+    LeaseTime,
+    WallTime,
+    u32,
+    u64,
+    u64,
+    u64,
+    Cow<'a, [Reservation]>,
+);
+type MetaWrittenSince2 = (DelayTime,);
 type MetaWrittenSince5 = (u64,);
 
 impl Serialize for Meta {

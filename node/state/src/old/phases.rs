@@ -17,10 +17,10 @@ impl Now {
         match (wait_ms, self.level) {
             (0, _) => self.available(),
             (_, ..2) => Phase::Retryable {
-                due_ms: self.wall_time_ms.saturating_add(wait_ms),
+                due_ms: self.wall_time_ms.after(wait_ms),
             },
             (_, 2..) => Phase::RetryableLater {
-                until_ms: self.delay_time_ms.saturating_add(wait_ms),
+                until_ms: self.delay_time_ms.after(wait_ms),
             },
         }
     }

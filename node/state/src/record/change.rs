@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::order::{ByKey, Order, Rank};
 use super::row::RecordRow;
 use crate::id::{Key, Name};
+use crate::numbers::NamespaceId;
 use crate::row::Row;
 use crate::task::index::Way;
 use crate::{State, hash};
@@ -28,14 +29,14 @@ impl State {
         }
     }
 
-    pub(crate) fn has_records(&self, namespace: u32) -> bool {
+    pub(crate) fn has_records(&self, namespace: NamespaceId) -> bool {
         let (first, end) = (u64::from(namespace), u64::from(namespace) + 1);
         let kept = &self.tables.records.kept;
         kept.range((first, 0, b""), (end, 0, b"")).next().is_some()
     }
 
     /// Drops all marks of a namespace that is forgotten itself.
-    pub(crate) fn forget_marks(&mut self, namespace: u32) {
+    pub(crate) fn forget_marks(&mut self, namespace: NamespaceId) {
         let (first, end) = (u64::from(namespace), u64::from(namespace) + 1);
         let marks = self
             .tables
@@ -89,7 +90,7 @@ impl State {
     }
 
     /// A watcher that asks for changes since an earlier revision has to list the namespace again.
-    pub(crate) fn set_forgotten(&mut self, namespace: u32, revision: u64) {
+    pub(crate) fn set_forgotten(&mut self, namespace: NamespaceId, revision: u64) {
         let before = self.tables.records.forgotten.insert(namespace, revision);
         if let Some(before) = before {
             self.change_hash(&Row::Forgotten(namespace, before), u128::wrapping_sub);
@@ -113,7 +114,7 @@ impl State {
             self.take_row(&mark);
             self.set_forgotten(mark.namespace, self.revision());
         }
-        let namespaces: Vec<u32> = self.tables.namespaces.keys().copied().collect();
+        let namespaces: Vec<NamespaceId> = self.tables.namespaces.keys().copied().collect();
         for namespace in namespaces {
             let was_forgotten = self.tables.records.forgotten.contains_key(&namespace);
             if was_forgotten || self.has_records(namespace) {
@@ -125,7 +126,7 @@ impl State {
     /// Records that changed since the last call: written, leased, free again or gone.
     pub fn take_touched(&mut self) -> BTreeSet<(Name, Key)> {
         let touched = std::mem::take(&mut self.record_index.touched);
-        let named = |(namespace, key): (u32, Key)| {
+        let named = |(namespace, key): (NamespaceId, Key)| {
             Some((self.tables.namespaces.get(&namespace)?.clone(), key))
         };
         touched.into_iter().filter_map(named).collect()

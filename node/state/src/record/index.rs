@@ -6,7 +6,9 @@ use std::sync::Arc;
 use super::order::{ByAge, ByDeadline, ByEnd, ByRevision, Sorted};
 use super::remembered::Remembered;
 use super::row::RecordRow;
+use crate::clocks::{DelayTime, LeaseTime};
 use crate::id::Key;
+use crate::numbers::NamespaceId;
 use crate::task::index::Way;
 use limits::MARK_BYTES_BESIDE;
 
@@ -24,7 +26,7 @@ pub(crate) struct RecordIndex {
     pub marks_bytes: u64,
     pub remembered: Remembered,
     /// Namespaces and keys that changed since they were last asked for.
-    pub touched: BTreeSet<(u32, Key)>,
+    pub touched: BTreeSet<(NamespaceId, Key)>,
 }
 
 impl RecordIndex {
@@ -39,12 +41,12 @@ impl RecordIndex {
         way.count(&mut self.bytes, row.bytes());
         if row.lease.is_some() {
             self.leases.place(way, row);
-        } else if row.end_ms != 0 {
+        } else if row.end_ms != DelayTime::NONE {
             self.ends.place(way, row);
         }
     }
 
-    pub fn first_deadline_ms(&self) -> Option<u64> {
+    pub fn first_deadline_ms(&self) -> Option<LeaseTime> {
         let lease = self.leases.first()?.lease.as_ref()?;
         Some(lease.deadline_ms)
     }

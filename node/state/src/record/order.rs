@@ -37,8 +37,8 @@ orders! {
     ByRevision: |row| (row.namespace.into(), row.revision);
     /// In the whole store, the last change comes last.
     ByAge: |row| (row.revision, row.namespace.into());
-    ByEnd: |row| (row.end_ms, row.namespace.into());
-    ByDeadline: |row| (row.lease.as_ref().map_or(0, |lease| lease.deadline_ms), row.namespace.into());
+    ByEnd: |row| (row.end_ms.0, row.namespace.into());
+    ByDeadline: |row| (row.lease.as_ref().map_or(0, |lease| lease.deadline_ms.0), row.namespace.into());
 }
 
 /// Rows in one order. No two of them have the same rank.

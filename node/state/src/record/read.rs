@@ -10,7 +10,9 @@ use super::row::RecordRow;
 use crate::State;
 use crate::access::pattern::Pattern;
 use crate::access::{Caller, Of};
+use crate::clocks::DelayTime;
 use crate::id::{Key, Name, Token};
+use crate::numbers::NamespaceId;
 use limits::{LIST_SCAN_ROWS_MAX, RECORD_BYTES_BESIDE};
 
 impl State {
@@ -161,7 +163,7 @@ impl State {
     }
 
     /// The record of a key, unless it is past its end.
-    pub(crate) fn standing(&self, namespace: u32, key: &Key) -> Option<&RecordRow> {
+    pub(crate) fn standing(&self, namespace: NamespaceId, key: &Key) -> Option<&RecordRow> {
         let rank = (namespace.into(), 0, key.as_str().as_bytes());
         let row = self.tables.records.kept.get(rank)?;
         row.stands(&self.tables.meta).then_some(row)
@@ -175,12 +177,12 @@ impl State {
             value: Bytes::copy_from_slice(row.value()),
             revision: row.revision,
             expires_ms: match row.end_ms {
-                0 => 0,
-                end_ms => meta.wall_time_at(end_ms),
+                DelayTime::NONE => 0,
+                end_ms => meta.wall_time_at(end_ms).0,
             },
             holder: lease.map_or_else(String::new, |lease| lease.holder.to_string()),
             lease_token: lease.map_or(0, |lease| lease.token),
-            lease_ms: lease.map_or(0, |lease| lease.deadline_ms - meta.lease_time_ms),
+            lease_ms: lease.map_or(0, |lease| lease.deadline_ms.since(meta.lease_time_ms)),
         }
     }
 }

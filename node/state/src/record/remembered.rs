@@ -7,6 +7,7 @@ use imbl::Vector;
 use serde::{Deserialize, Serialize};
 
 use super::command::{Refused, Write};
+use crate::clocks::LeaseTime;
 use crate::command::{Changed, Limit, Rejection};
 use crate::row::Row;
 use crate::{State, hash};
@@ -19,8 +20,8 @@ pub struct WriteRow {
     /// First 128 bits of BLAKE3 over namespace and request id.
     pub id: [u8; 16],
     pub body_hash: [u8; 16],
-    /// The lease time at which the write was applied.
-    pub lease_time_ms: u64,
+    /// When the write was applied.
+    pub lease_time_ms: LeaseTime,
     pub answer: Answer,
 }
 
@@ -158,7 +159,7 @@ impl State {
     pub(crate) fn forget_writes(&mut self) {
         for _ in 0..self.bounds.tick_items_max {
             let first = self.tables.records.writes.front();
-            if first.is_none_or(|row| forgotten_at_ms(row) > self.lease_time_ms()) {
+            if first.is_none_or(|row| forgotten_at_ms(row) > self.now().lease_time_ms) {
                 return;
             }
             let Some(row) = self.tables.records.writes.pop_front() else {
@@ -171,11 +172,11 @@ impl State {
 
     /// The lease time at which all writes can be forgotten at once. While others come, their entries forget the
     /// old ones.
-    pub(crate) fn all_writes_forgotten_at_ms(&self) -> Option<u64> {
+    pub(crate) fn all_writes_forgotten_at_ms(&self) -> Option<LeaseTime> {
         self.tables.records.writes.back().map(forgotten_at_ms)
     }
 }
 
-fn forgotten_at_ms(row: &WriteRow) -> u64 {
-    row.lease_time_ms.saturating_add(WRITE_REMEMBERED_MS)
+fn forgotten_at_ms(row: &WriteRow) -> LeaseTime {
+    row.lease_time_ms.after(WRITE_REMEMBERED_MS)
 }

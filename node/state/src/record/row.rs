@@ -6,18 +6,20 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_bytes::Bytes;
 
+use crate::clocks::{DelayTime, LeaseTime};
+use crate::numbers::NamespaceId;
 use crate::tables::Meta;
 
 /// Persisted as `Written`. There are millions of them: each byte here counts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordRow {
     pub revision: u64,
-    /// In delay time; 0: the record never ends. While it is leased, it does not end either.
-    pub end_ms: u64,
+    /// `NONE`: the record never ends. While it is leased, it does not end either.
+    pub end_ms: DelayTime,
     pub lease: Option<Box<LeaseRow>>,
     /// The key, and behind it the value: one piece of the heap instead of two.
     pub(crate) text: Arc<[u8]>,
-    pub namespace: u32,
+    pub namespace: NamespaceId,
     pub(crate) key_bytes: u16,
     /// The row is a mark: it has neither value nor lease.
     pub removed: bool,
@@ -28,8 +30,7 @@ pub struct RecordRow {
 pub struct LeaseRow {
     /// Revision of the write that acquired the lease.
     pub token: u64,
-    /// The end of the lease, in lease time.
-    pub deadline_ms: u64,
+    pub deadline_ms: LeaseTime,
     /// Length of the lease when it was granted.
     pub lease_ms: u64,
     /// Only shown.
@@ -50,10 +51,10 @@ pub enum LeaseEnd {
 
 impl RecordRow {
     /// A record that is free and never ends. The key has at most 512 bytes.
-    pub fn new(namespace: u32, revision: u64, key: &str, value: &[u8]) -> RecordRow {
+    pub fn new(namespace: NamespaceId, revision: u64, key: &str, value: &[u8]) -> RecordRow {
         RecordRow {
             revision,
-            end_ms: 0,
+            end_ms: DelayTime::NONE,
             lease: None,
             text: [key.as_bytes(), value].concat().into(),
             namespace,
@@ -123,14 +124,14 @@ impl RecordRow {
             .lease
             .as_ref()
             .is_some_and(|lease| lease.end != LeaseEnd::Keep);
-        !goes_with_lease && (self.end_ms == 0 || self.end_ms > now.delay_time_ms)
+        !goes_with_lease && (self.end_ms == DelayTime::NONE || self.end_ms > now.delay_time_ms)
     }
 }
 
 /// Persisted as postcard: fields are only ever appended, also in `Kept`.
 #[derive(Serialize, Deserialize)]
 struct Written<'a> {
-    namespace: u32,
+    namespace: NamespaceId,
     #[serde(borrow)]
     key: &'a str,
     revision: u64,
@@ -143,7 +144,7 @@ struct Written<'a> {
 struct Kept<'a> {
     #[serde(borrow)]
     value: &'a Bytes,
-    end_ms: u64,
+    end_ms: DelayTime,
     lease: Option<Cow<'a, LeaseRow>>,
 }
 

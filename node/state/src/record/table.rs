@@ -6,6 +6,7 @@ use imbl::{OrdMap, Vector};
 
 use super::order::{ByKey, Sorted};
 use super::remembered::WriteRow;
+use crate::numbers::NamespaceId;
 use crate::row::Row;
 
 #[derive(Debug, Clone, Default)]
@@ -13,7 +14,7 @@ pub struct Records {
     pub kept: Sorted<ByKey>,
     pub marks: Sorted<ByKey>,
     /// By namespace, the revision of the newest mark that was dropped.
-    pub forgotten: OrdMap<u32, u64>,
+    pub forgotten: OrdMap<NamespaceId, u64>,
     /// Writes of the last minutes, the oldest first.
     pub writes: Vector<WriteRow>,
     /// Sum of the hashes of all rows here.

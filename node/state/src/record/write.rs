@@ -73,7 +73,7 @@ impl State {
             revision: self.revision(),
             id,
             body_hash: write.body_hash,
-            lease_time_ms: self.lease_time_ms(),
+            lease_time_ms: self.now().lease_time_ms,
             answer,
         });
         written

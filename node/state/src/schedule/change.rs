@@ -8,6 +8,7 @@ use taskstore_api::v1;
 use super::command::{Change, Set, Tick};
 use super::row::ScheduleRow;
 use crate::State;
+use crate::clocks::{DelayTime, WallTime};
 use crate::command::{Action, Limit, Outcome, Rejection, TaskState};
 use crate::id::{Name, TaskId};
 use limits::SCHEDULE_RETRY_MS;
@@ -38,15 +39,15 @@ impl State {
             namespace: known.unwrap_or_else(|| self.next_namespace()),
             name: set.name,
             revision: self.revision(),
-            next_ms: set.next_ms,
-            due_ms: self.due_at(set.next_ms),
-            last_ms: 0,
+            next_ms: WallTime(set.next_ms),
+            due_ms: self.due_at(WallTime(set.next_ms)),
+            last_ms: WallTime::NONE,
             definition: set.definition,
         };
         if let Some(before) = &before {
             row.last_ms = before.last_ms;
             // A schedule of every hour that is set again every few minutes must still tick.
-            if before.next_ms != 0 && has_same_ticks(before, &row) {
+            if before.next_ms != WallTime::NONE && has_same_ticks(before, &row) {
                 (row.next_ms, row.due_ms) = (before.next_ms, before.due_ms);
             }
             if (before.next_ms, &before.definition) == (row.next_ms, &row.definition) {
@@ -91,7 +92,7 @@ impl State {
         let created = self.create(None, tick.create, false).pop();
         if let Some(Err(Rejection::Full { .. } | Rejection::AtLimit { .. })) = created {
             // A store without room for the task tries the same tick again later.
-            row.due_ms = self.now().delay_time_ms.saturating_add(SCHEDULE_RETRY_MS);
+            row.due_ms = self.now().delay_time_ms.after(SCHEDULE_RETRY_MS);
             return self.put_schedule(row);
         }
         // If another task has the id or the unique key, the tick has created none, and the schedule only moves on.
@@ -100,8 +101,8 @@ impl State {
             Some(Ok(created)) => self.try_again(&namespace, created.id),
             _ => {}
         }
-        row.next_ms = tick.next_ms;
-        row.due_ms = self.due_at(tick.next_ms);
+        row.next_ms = WallTime(tick.next_ms);
+        row.due_ms = self.due_at(row.next_ms);
         self.put_schedule(row);
     }
 
@@ -117,10 +118,10 @@ impl State {
     }
 
     /// The delay time at which the wall time will be `wall_time_ms`, unless somebody sets a clock meanwhile.
-    fn due_at(&self, wall_time_ms: u64) -> u64 {
+    fn due_at(&self, wall_time_ms: WallTime) -> DelayTime {
         let now = self.now();
-        let ahead_ms = wall_time_ms.saturating_sub(now.wall_time_ms);
-        now.delay_time_ms.saturating_add(ahead_ms)
+        let ahead_ms = wall_time_ms.since(now.wall_time_ms);
+        now.delay_time_ms.after(ahead_ms)
     }
 }
 

@@ -6,11 +6,13 @@ use super::row::{ScheduleIndex, ScheduleRow};
 use crate::State;
 use crate::access::pattern::Pattern;
 use crate::access::{Caller, Of};
+use crate::clocks::WallTime;
 use crate::id::Name;
+use crate::numbers::NamespaceId;
 
 impl State {
     /// The wall time at which the leader should look at a schedule.
-    pub(crate) fn next_schedule_ms(&self) -> Option<u64> {
+    pub(crate) fn next_schedule_ms(&self) -> Option<WallTime> {
         let (due_ms, ..) = self.schedule_index.due.first()?;
         Some(self.tables.meta.wall_time_at(*due_ms))
     }
@@ -24,7 +26,8 @@ impl State {
     ) -> Vec<(Name, Arc<ScheduleRow>)> {
         let meta = &self.tables.meta;
         let due = self.schedule_index.due.iter();
-        let due = due.take_while(|(due_ms, ..)| meta.wall_time_at(*due_ms) <= wall_time_ms);
+        let due =
+            due.take_while(|(due_ms, ..)| meta.wall_time_at(*due_ms) <= WallTime(wall_time_ms));
         let rows = due.filter_map(|(_, namespace, name)| {
             let key = (*namespace, name.clone());
             let row = self.tables.schedules.get(&key)?;
@@ -35,7 +38,7 @@ impl State {
         rows
     }
 
-    pub(crate) fn has_schedules(&self, namespace: u32) -> bool {
+    pub(crate) fn has_schedules(&self, namespace: NamespaceId) -> bool {
         let first = (namespace, Name::place(""));
         let mut rows = self.tables.schedules.range(first..);
         rows.next().is_some_and(|((of, _), _)| *of == namespace)
@@ -84,7 +87,7 @@ impl ScheduleIndex {
     /// The first schedules of these queues in the order of their own names.
     fn names(
         &self,
-        namespace: u32,
+        namespace: NamespaceId,
         queues: &[Pattern],
         from: &str,
         count_max: usize,

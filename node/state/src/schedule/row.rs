@@ -10,30 +10,32 @@ use serde::{Deserialize, Serialize};
 use taskstore_api::v1;
 
 use crate::State;
+use crate::clocks::{DelayTime, WallTime};
 use crate::id::{Name, TaskId};
+use crate::numbers::NamespaceId;
 
 /// Persisted as postcard: fields are only ever appended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScheduleRow {
-    pub namespace: u32,
+    pub namespace: NamespaceId,
     pub name: Name,
     /// Revision of the last change. Each tick is a change.
     pub revision: u64,
-    /// Wall time of the next tick; 0: there is none.
-    pub next_ms: u64,
-    /// Delay time at which the leader looks at the schedule: soon enough even if `next_ms` was computed with a clock
+    /// The next tick; `NONE`: there is none.
+    pub next_ms: WallTime,
+    /// When the leader looks at the schedule: soon enough even if `next_ms` was computed with a clock
     /// that was far ahead.
-    pub due_ms: u64,
-    /// Wall time of the last tick that has created a task; 0 before the first.
-    pub last_ms: u64,
+    pub due_ms: DelayTime,
+    /// The last tick that has created a task; `NONE` before the first.
+    pub last_ms: WallTime,
     /// An encoded `v1::Schedule` with what the user has set.
     pub definition: Bytes,
 }
 
 impl ScheduleRow {
     /// The id of the task that a tick creates.
-    pub fn task_id(&self, tick_ms: u64) -> TaskId {
-        let id = TaskId::parse(&format!("{}-{tick_ms}", self.name));
+    pub fn task_id(&self, tick_ms: WallTime) -> TaskId {
+        let id = TaskId::parse(&format!("{}-{}", self.name, tick_ms.0));
         id.expect("a name and a number are short and have no control characters")
     }
 
@@ -52,9 +54,9 @@ pub fn queue_of(definition: &[u8]) -> Option<Name> {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct ScheduleIndex {
     /// Schedules that have a next tick, by (due_ms, namespace, name).
-    pub due: BTreeSet<(u64, u32, Name)>,
+    pub due: BTreeSet<(DelayTime, NamespaceId, Name)>,
     /// The names of schedules by their namespace and queue.
-    pub by_queue: BTreeMap<(u32, Name), BTreeSet<Name>>,
+    pub by_queue: BTreeMap<(NamespaceId, Name), BTreeSet<Name>>,
 }
 
 impl State {
@@ -67,7 +69,7 @@ impl State {
     pub(crate) fn put_schedule(&mut self, row: ScheduleRow) {
         self.take_schedule(row.namespace, &row.name);
         let index = &mut self.schedule_index;
-        if row.next_ms != 0 {
+        if row.next_ms != WallTime::NONE {
             index.due.insert(place(&row));
         }
         if let Some(queue) = queue_of(&row.definition) {
@@ -79,7 +81,7 @@ impl State {
 
     pub(crate) fn take_schedule(
         &mut self,
-        namespace: u32,
+        namespace: NamespaceId,
         name: &Name,
     ) -> Option<Arc<ScheduleRow>> {
         let key = (namespace, name.clone());
@@ -98,6 +100,6 @@ impl State {
     }
 }
 
-fn place(row: &ScheduleRow) -> (u64, u32, Name) {
+fn place(row: &ScheduleRow) -> (DelayTime, NamespaceId, Name) {
     (row.due_ms, row.namespace, row.name.clone())
 }

@@ -5,6 +5,7 @@ use crate::State;
 use crate::access::{Caller, Right};
 use crate::command::{Act, Action, Filter, Outcome, Rejection, Settled, Target, TaskState};
 use crate::id::{Name, TaskId};
+use crate::numbers::Seq;
 use limits::LIST_SCAN_ROWS_MAX;
 
 enum ActPlan {
@@ -12,14 +13,14 @@ enum ActPlan {
     Stands(Settled),
     /// Makes a waiting task available. `anew`: as if it had never been tried.
     Run {
-        seq: u64,
+        seq: Seq,
         anew: bool,
     },
     Cancel {
-        seq: u64,
+        seq: Seq,
     },
     Delete {
-        seq: u64,
+        seq: Seq,
         stands: TaskState,
     },
 }
@@ -102,7 +103,7 @@ fn plan(row: &TaskRow, action: Action) -> Result<ActPlan, Rejection> {
 
 impl Filter {
     fn matches(&self, row: &TaskRow) -> bool {
-        let finished_ms = row.finished_ms().unwrap_or(0);
+        let finished_ms = row.finished_ms().map_or(0, |finished| finished.0);
         (self.states.is_empty() || self.states.contains(&row.state()))
             && (self.kind.is_empty() || *self.kind == *row.texts.kind)
             && finished_ms >= self.finished_from_ms
@@ -170,8 +171,8 @@ impl State {
             return (plans, 0);
         };
         let mut last = filter.after_seq;
-        let seqs = &self.index.queues[queue as usize].tasks;
-        for (looked_at, seq) in seqs.from(filter.after_seq.saturating_add(1)).enumerate() {
+        let seqs = &self.index.queues[queue].tasks;
+        for (looked_at, seq) in seqs.after(filter.after_seq).enumerate() {
             if plans.len() == self.bounds.tick_items_max || looked_at == LIST_SCAN_ROWS_MAX {
                 return (plans, last);
             }
@@ -181,7 +182,7 @@ impl State {
                 None | Some(Err(_) | Ok(ActPlan::Stands(_))) => {}
                 Some(Ok(plan)) => plans.push(plan),
             }
-            last = seq;
+            last = seq.0;
         }
         (plans, 0)
     }

@@ -7,6 +7,8 @@ use super::index::Way;
 use super::row::{Order, Phase, TaskRow};
 use super::rows::TaskRows;
 use super::seqs::SeqSet;
+use crate::clocks::WallTime;
+use crate::numbers::Seq;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Available {
@@ -16,19 +18,19 @@ pub(crate) struct Available {
     /// All others, with a `not_before` or returned.
     timed: BTreeSet<Order>,
     /// The wall time since which each of those others is available, and its number.
-    timed_since: BTreeSet<(u64, u64)>,
+    timed_since: BTreeSet<(WallTime, Seq)>,
 }
 
 /// The bits of a task's number. The priority stands above them, so that one set holds all priorities: there may be
 /// millions of groups, and each has such a set.
 const SEQ_BITS: u32 = 56;
 
-fn at_once_place(priority: u8, seq: u64) -> u64 {
-    u64::from(priority) << SEQ_BITS | seq
+fn at_once_place(priority: u8, seq: Seq) -> u64 {
+    u64::from(priority) << SEQ_BITS | seq.0
 }
 
-fn seq_of(at_once_place: u64) -> u64 {
-    at_once_place & ((1 << SEQ_BITS) - 1)
+fn seq_of(at_once_place: u64) -> Seq {
+    Seq(at_once_place & ((1 << SEQ_BITS) - 1))
 }
 
 /// Whether the task is available since its creation, so that its number tells its age.
@@ -36,7 +38,7 @@ pub(super) fn is_at_once(row: &TaskRow) -> bool {
     match row.past().phase {
         Phase::AvailableAgain { .. } | Phase::AvailableInLine { .. } => false,
         Phase::AvailableOverdue => true,
-        _ => row.not_before_ms == 0,
+        _ => row.not_before_ms == WallTime::NONE,
     }
 }
 
@@ -53,8 +55,11 @@ impl Available {
     }
 
     /// The first of the tasks that are available since their creation and have at least this priority.
-    fn first_at_once(&self, priority: u8) -> Option<(u8, u64)> {
-        let place = self.at_once.from(at_once_place(priority, 0)).next()?;
+    fn first_at_once(&self, priority: u8) -> Option<(u8, Seq)> {
+        let place = self
+            .at_once
+            .from(at_once_place(priority, Seq::MIN))
+            .next()?;
         Some(((place >> SEQ_BITS) as u8, seq_of(place)))
     }
 
@@ -65,7 +70,7 @@ impl Available {
     }
 
     pub fn iter<'a>(&'a self, rows: &'a TaskRows) -> impl Iterator<Item = &'a TaskRow> {
-        let row = |seq: u64| rows.get(seq).map(|row| &**row);
+        let row = |seq: Seq| rows.get(seq).map(|row| &**row);
         let at_once = self.at_once.from(0).map(seq_of);
         let mut at_once = at_once.filter_map(row).peekable();
         let timed = self.timed.iter().map(|order| order.seq);
@@ -78,8 +83,8 @@ impl Available {
     }
 
     /// The first of each priority that has one, so a handful of look-ups.
-    pub fn oldest_since_ms(&self, rows: &TaskRows) -> Option<u64> {
-        let next = |(priority, _): &(u8, u64)| self.first_at_once(priority.checked_add(1)?);
+    pub fn oldest_since_ms(&self, rows: &TaskRows) -> Option<WallTime> {
+        let next = |(priority, _): &(u8, Seq)| self.first_at_once(priority.checked_add(1)?);
         let firsts = iter::successors(self.first_at_once(0), next);
         let at_once = firsts.filter_map(|(_, seq)| Some(rows.get(seq)?.created_ms));
         let timed = self.timed_since.first().map(|(since_ms, _)| *since_ms);

@@ -6,6 +6,7 @@ use super::index::Way;
 use super::queue::Totals;
 use super::row::TaskRow;
 use crate::command::TaskState;
+use crate::numbers::{QueueId, Seq};
 use crate::{PayloadEffect, State};
 
 impl State {
@@ -19,7 +20,7 @@ impl State {
     /// Changes a task, and returns what `change` returns. A payload that is not needed any more is dropped.
     pub(crate) fn update<T>(
         &mut self,
-        seq: u64,
+        seq: Seq,
         change: impl FnOnce(&mut TaskRow) -> T,
     ) -> Option<T> {
         let revision = self.revision();
@@ -38,10 +39,10 @@ impl State {
         let (queue, stands) = (row.queue, row.state());
         let is_finished = row.finished_ms().is_some();
         if had_payload && row.payload().is_none() {
-            self.effects.push(PayloadEffect::Drop { seq });
+            self.effects.push(PayloadEffect::Drop { seq: seq.0 });
         }
         if is_finished {
-            self.finished_now.push(seq);
+            self.finished_now.push(seq.0);
         }
         self.tables.tasks_hash = self
             .tables
@@ -74,12 +75,12 @@ impl State {
         Some(changed)
     }
 
-    pub(super) fn delete(&mut self, seq: u64) {
+    pub(super) fn delete(&mut self, seq: Seq) {
         let Some(row) = self.tables.tasks.remove(seq) else {
             return;
         };
         if row.payload().is_some() {
-            self.effects.push(PayloadEffect::Drop { seq });
+            self.effects.push(PayloadEffect::Drop { seq: seq.0 });
         }
         let hash = u128::from_le_bytes(row.hash);
         self.tables.tasks_hash = self.tables.tasks_hash.wrapping_sub(hash);
@@ -91,18 +92,18 @@ impl State {
         self.note_overfull(row.queue);
         self.forget_empty_queue(row.queue);
         // A request that waits for the end of the task learns that the task is gone.
-        self.finished_now.push(seq);
+        self.finished_now.push(seq.0);
     }
 
-    pub(crate) fn note_overfull(&mut self, queue: u32) {
-        if self.index.queues[queue as usize].finished.len() as u64 > self.bounds.finished_rows_max {
+    pub(crate) fn note_overfull(&mut self, queue: QueueId) {
+        if self.index.queues[queue].finished.len() as u64 > self.bounds.finished_rows_max {
             self.overfull.insert(queue);
         } else if !self.overfull.is_empty() {
             self.overfull.remove(&queue);
         }
     }
 
-    pub(super) fn totals(&mut self, queue: u32, count: impl FnOnce(&mut Totals)) {
+    pub(super) fn totals(&mut self, queue: QueueId, count: impl FnOnce(&mut Totals)) {
         if let Some(row) = self.tables.queues.get_mut(&queue) {
             count(&mut Arc::make_mut(row).totals);
         }

@@ -7,6 +7,7 @@ use super::row::{Holder, Phase, Running, TaskRow};
 use crate::State;
 use crate::command::{Claim, Claimed, Picked};
 use crate::id::Token;
+use crate::numbers::{NamespaceId, QueueId, Seq};
 use limits::{ANSWER_BYTES_MAX, BATCH_ITEMS_MAX};
 
 impl State {
@@ -35,15 +36,15 @@ impl State {
         claimed.collect()
     }
 
-    fn lease(&mut self, seqs: &[u64], claim: &Claim) {
+    fn lease(&mut self, seqs: &[Seq], claim: &Claim) {
         let holder = Arc::new(Holder {
             claim_id: claim.claim_id.as_str().into(),
             worker: claim.worker.as_str().into(),
         });
-        let (now, token) = (self.lease_time_ms(), self.new_token);
+        let (now, token) = (self.now().lease_time_ms, self.new_token);
         let keeps_length = self.feature_level() >= 5;
         for (place, seq) in seqs.iter().enumerate() {
-            let run_until_ms = self.begin_run(*seq).unwrap_or(u64::MAX);
+            let run_until_ms = self.begin_run(*seq);
             let queue = self.update(*seq, |row| {
                 let lease_ms = if claim.lease_ms == 0 {
                     u64::from(row.lease_ms)
@@ -51,7 +52,7 @@ impl State {
                     claim.lease_ms
                 };
                 let running = Running {
-                    deadline_ms: now.saturating_add(lease_ms).min(run_until_ms),
+                    deadline_ms: now.after(lease_ms).min(run_until_ms),
                     holder: holder.clone(),
                     place: place as u32,
                 };
@@ -80,11 +81,11 @@ impl State {
     }
 
     /// Returns the tasks that the claim gets, and those that it finds too late.
-    fn choose(&self, namespace: u32, claim: &Claim) -> (Vec<u64>, Vec<u64>) {
+    fn choose(&self, namespace: NamespaceId, claim: &Claim) -> (Vec<Seq>, Vec<Seq>) {
         let tasks_max = (claim.tasks_max.max(1) as usize).min(BATCH_ITEMS_MAX);
         let (mut bytes, mut answer_bytes) = (0, 0);
         let (mut chosen, mut late) = (Vec::new(), Vec::new());
-        let mut seen: Vec<u32> = Vec::new();
+        let mut seen: Vec<QueueId> = Vec::new();
         for name in &claim.queues {
             let Some(queue) = self.index.queue(namespace, name) else {
                 continue;
@@ -95,8 +96,7 @@ impl State {
             seen.push(queue);
             let may_start = self.may_start(queue).min(BATCH_ITEMS_MAX as u64);
             // A task that was claimed, cancelled and run again in this entry would get the same token twice.
-            let picks =
-                self.index.queues[queue as usize].picks(&self.tables.tasks, self.new_token.0);
+            let picks = self.index.queues[queue].picks(&self.tables.tasks, self.new_token.0);
             for row in picks.take(may_start as usize) {
                 if chosen.len() == tasks_max {
                     return (chosen, late);
@@ -117,14 +117,12 @@ impl State {
         (chosen, late)
     }
 
-    fn claimed(&self, seq: u64, claim: &Claim) -> Option<Claimed> {
+    fn claimed(&self, seq: Seq, claim: &Claim) -> Option<Claimed> {
         let row: &TaskRow = self.tables.tasks.get(seq)?;
         let past = row.past();
         let (running, _) = past.phase.running()?;
         // What is left of it: whoever claims again counts from its new request.
-        let lease_ms = running
-            .deadline_ms
-            .saturating_sub(self.tables.meta.lease_time_ms);
+        let lease_ms = running.deadline_ms.since(self.now().lease_time_ms);
         Some(Claimed {
             task: Picked {
                 seq,

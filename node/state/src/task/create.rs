@@ -8,8 +8,10 @@ use super::row::{Fresh, Phase, TaskRow};
 use super::tie::{Together, check_may_wait};
 use super::unique::KeyRow;
 use crate::access::Caller;
+use crate::clocks::WallTime;
 use crate::command::{CreateTasks, Created, Extras, Limit, NewTask, Rejection, TaskState};
 use crate::id::{Name, TaskId};
+use crate::numbers::{QueueId, Seq};
 use crate::{PayloadEffect, State};
 use limits::{ATTEMPTS_DEFAULT_FIRST, ID_AGE_MS_MAX};
 
@@ -32,12 +34,12 @@ pub enum CreatePlan {
         task: NewTask,
         extras: Extras,
         /// The task with the unique key that gives way.
-        replaced: Option<u64>,
+        replaced: Option<Seq>,
     },
 }
 
 pub enum InQueue {
-    Known(u32),
+    Known(QueueId),
     /// Namespace and name of a queue without a task so far.
     New(Name, Name),
 }
@@ -96,7 +98,7 @@ impl CreateTask<'_> {
             None => None,
         };
         let wall_time_ms = state.tables.meta.wall_time_ms;
-        if minted_ms(&task.id).is_some_and(|ms| ms.saturating_add(ID_AGE_MS_MAX) < wall_time_ms) {
+        if minted_ms(&task.id).is_some_and(|ms| ms.after(ID_AGE_MS_MAX) < wall_time_ms) {
             return Err(Rejection::IdTooOld { id: task.id });
         }
         let room = Room {
@@ -150,15 +152,18 @@ impl CreateTask<'_> {
         state.totals(queue, |totals| totals.created += 1);
         let (now, revision) = (state.now(), state.revision());
         state.tables.meta.last_seq += 1;
-        let seq = state.tables.meta.last_seq;
-        let index = &mut state.index.queues[queue as usize];
+        let (seq, not_before_ms) = (
+            Seq(state.tables.meta.last_seq),
+            WallTime(task.not_before_ms),
+        );
+        let index = &mut state.index.queues[queue];
         let attempts_default = index.rules.attempts_max;
         let texts = &mut index.texts;
         let row = TaskRow {
             seq,
             revision,
             created_ms: now.wall_time_ms,
-            not_before_ms: task.not_before_ms,
+            not_before_ms,
             payload_hash: task.payload_hash,
             hash: [0; 16],
             id: task.id.clone(),
@@ -169,11 +174,11 @@ impl CreateTask<'_> {
             payload_bytes: task.payload.len() as u32,
             attempts_max: kept_attempts_max(&task, attempts_default),
             priority: task.priority,
-            fresh: Fresh::new(task.not_before_ms, now),
+            fresh: Fresh::new(not_before_ms, now),
         };
         state.insert(row);
         state.effects.push(PayloadEffect::Keep {
-            seq,
+            seq: seq.0,
             payload: task.payload,
         });
         if let Some(unique) = extras.unique {
@@ -259,7 +264,7 @@ impl State {
         // A create that names no attempts may have been sent before with an earlier default, or while the queue had
         // other rules.
         let attempts = u32::from(row.attempts_max);
-        let attempts_default = self.index.queues[row.queue as usize].rules.attempts_max;
+        let attempts_default = self.index.queues[row.queue].rules.attempts_max;
         let has_same_attempts = row.attempts_max == kept_attempts_max(task, attempts_default)
             || task.attempts_max == 0
                 && (attempts == ATTEMPTS_DEFAULT_FIRST || self.feature_level() >= 3);
@@ -280,7 +285,7 @@ fn has_same_rest(row: &TaskRow, task: &NewTask) -> bool {
     *row.texts.kind == *task.kind
         && *row.texts.content_type == *task.content_type
         && row.priority == task.priority
-        && row.not_before_ms == task.not_before_ms
+        && row.not_before_ms.0 == task.not_before_ms
         && row.lease_ms == kept_lease_ms(task)
         && row.payload_bytes as usize == task.payload.len()
         && row.payload_hash == task.payload_hash
@@ -301,8 +306,8 @@ fn kept_attempts_max(task: &NewTask, default: u32) -> u16 {
 }
 
 /// The time inside a UUIDv7 in its usual text form; `None` for any other id.
-fn minted_ms(id: &TaskId) -> Option<u64> {
+fn minted_ms(id: &TaskId) -> Option<WallTime> {
     let uuid = id.uuid()?;
     let is_v7 = uuid.get_version_num() == 7 && uuid.get_variant() == Variant::RFC4122;
-    is_v7.then(|| uuid.as_u64_pair().0 >> 16)
+    is_v7.then(|| WallTime(uuid.as_u64_pair().0 >> 16))
 }

@@ -10,8 +10,13 @@ use super::failure;
 use super::row::TaskRow;
 use super::settle::SettlePlan;
 use crate::State;
+use crate::clocks::{LeaseTime, WallTime};
 use crate::command::{Limit, Rejection, Settle, SettleAction};
+use crate::numbers::Seq;
 use limits::{DETAILS_BYTES_BESIDE, LABEL_BYTES_BESIDE};
+
+/// The end of an attempt that may take any time.
+const NO_LIMIT: LeaseTime = LeaseTime(u64::MAX);
 
 /// Persisted as postcard, so a new field that decides takes a new feature level.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,21 +24,20 @@ pub struct Details {
     labels: Box<[Box<str>]>,
     /// 0: no limit.
     run_ms_max: u64,
-    /// Unix time; 0: never.
-    start_by_ms: u64,
+    /// `NONE`: never.
+    start_by_ms: WallTime,
     carried: Carried,
 }
 
 /// Persisted as postcard: fields are only ever appended.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DetailsRow {
-    /// The number of the task.
-    pub seq: u64,
+    pub seq: Seq,
     pub details: Details,
     /// What a worker has last said about how far it is.
     pub progress: Box<str>,
-    /// Lease time at which the running attempt has to be over; 0: no limit.
-    pub run_until_ms: u64,
+    /// When the running attempt has to be over; `NONE`: no limit.
+    pub run_until_ms: LeaseTime,
 }
 
 impl Details {
@@ -42,7 +46,7 @@ impl Details {
         let details = Details {
             labels: task.labels.iter().map(|label| label[..].into()).collect(),
             run_ms_max: task.run_ms_max,
-            start_by_ms: task.start_by_ms,
+            start_by_ms: WallTime(task.start_by_ms),
             carried,
         };
         (details != Details::default()).then(|| Box::new(details))
@@ -75,7 +79,7 @@ impl DetailsRow {
             carried,
         } = &self.details;
         task.labels = labels.iter().map(|label| label.to_string()).collect();
-        (task.run_ms_max, task.start_by_ms) = (*run_ms_max, *start_by_ms);
+        (task.run_ms_max, task.start_by_ms) = (*run_ms_max, start_by_ms.0);
         task.progress = self.progress.to_string();
         carried.clone()
     }
@@ -91,7 +95,7 @@ impl State {
         self.tables.details.set(row, &mut self.scratch);
     }
 
-    pub(super) fn details(&self, seq: u64) -> Option<&Arc<DetailsRow>> {
+    pub(super) fn details(&self, seq: Seq) -> Option<&Arc<DetailsRow>> {
         self.tables.details.get(&seq)
     }
 
@@ -104,7 +108,7 @@ impl State {
         }
     }
 
-    pub(super) fn has_labels(&self, seq: u64, labels: &[String]) -> bool {
+    pub(super) fn has_labels(&self, seq: Seq, labels: &[String]) -> bool {
         if labels.is_empty() {
             return true;
         }
@@ -120,12 +124,12 @@ impl State {
         row.past().token == 0
             && self.details(row.seq).is_some_and(|found| {
                 let start_by_ms = found.details.start_by_ms;
-                start_by_ms != 0 && start_by_ms < self.wall_time_ms()
+                start_by_ms != WallTime::NONE && start_by_ms < self.now().wall_time_ms
             })
     }
 
     /// Gives up an available task that nobody has started in time.
-    pub(super) fn discard_late(&mut self, seq: u64) {
+    pub(super) fn discard_late(&mut self, seq: Seq) {
         let now = self.now();
         let queue = self.update(seq, |row| {
             let past = row.past_mut();
@@ -138,33 +142,33 @@ impl State {
         self.index.gained.extend(queue);
     }
 
-    /// A worker gets the task. Returns the lease time at which the attempt has to be over, if there is a limit.
-    pub(super) fn begin_run(&mut self, seq: u64) -> Option<u64> {
-        let found = self.details(seq)?;
-        let run_ms_max = found.details.run_ms_max;
-        if run_ms_max == 0 {
-            return None;
-        }
-        let run_until_ms = self.lease_time_ms().saturating_add(run_ms_max);
-        let row = DetailsRow {
+    /// Begins an attempt, and returns its `run_until_ms`.
+    pub(super) fn begin_run(&mut self, seq: Seq) -> LeaseTime {
+        let Some(found) = self
+            .details(seq)
+            .filter(|found| found.details.run_ms_max > 0)
+        else {
+            return NO_LIMIT;
+        };
+        let run_until_ms = self.now().lease_time_ms.after(found.details.run_ms_max);
+        self.set_details(DetailsRow {
             run_until_ms,
             ..DetailsRow::clone(found)
-        };
-        self.set_details(row);
-        Some(run_until_ms)
+        });
+        run_until_ms
     }
 
-    /// The lease time at which the running attempt has to be over; `u64::MAX`: no limit.
-    pub(super) fn run_until_ms(&self, seq: u64) -> u64 {
+    /// When the running attempt has to be over.
+    pub(super) fn run_until_ms(&self, seq: Seq) -> LeaseTime {
         match self.details(seq).map(|found| found.run_until_ms) {
-            None | Some(0) => u64::MAX,
+            None | Some(LeaseTime::NONE) => NO_LIMIT,
             Some(until_ms) => until_ms,
         }
     }
 
     /// Ends an attempt that takes too long, as if it had failed. Returns whether it does.
-    pub(super) fn end_long_run(&mut self, seq: u64) -> bool {
-        if self.run_until_ms(seq) > self.lease_time_ms() {
+    pub(super) fn end_long_run(&mut self, seq: Seq) -> bool {
+        if self.run_until_ms(seq) > self.now().lease_time_ms {
             return false;
         }
         let fail = SettlePlan::Now {
@@ -180,7 +184,7 @@ impl State {
     }
 
     /// Keeps what a worker says about how far it is. A store without room for it keeps what was said before.
-    pub(super) fn set_progress(&mut self, seq: u64, progress: &str) {
+    pub(super) fn set_progress(&mut self, seq: Seq, progress: &str) {
         let has_room = self.tables.details.bytes() < self.bounds.details_bytes_max;
         if progress.is_empty() || !has_room {
             return;

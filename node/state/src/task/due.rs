@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use super::failure;
 use crate::State;
-use crate::clocks::{DelayTime, LeaseTime, WallTime};
+use crate::clocks::WallTime;
+use crate::numbers::Seq;
 use limits::ABANDONMENTS_MAX;
 
 impl State {
     pub(crate) fn expire_leases(&mut self) {
-        let now = LeaseTime(self.lease_time_ms());
+        let now = self.now().lease_time_ms;
         for _ in 0..self.bounds.tick_items_max {
             let Some(seq) = first_until(&self.index.leases, now) else {
                 return;
@@ -18,7 +19,7 @@ impl State {
         }
     }
 
-    fn abandon(&mut self, seq: u64) {
+    fn abandon(&mut self, seq: Seq) {
         if self.end_long_run(seq) {
             return;
         }
@@ -61,8 +62,8 @@ impl State {
     pub(crate) fn release_due(&mut self) {
         let now = self.now();
         for _ in 0..self.bounds.tick_items_max {
-            let due = first_until(&self.index.due, WallTime(now.wall_time_ms));
-            let delayed = || first_until(&self.index.delays, DelayTime(now.delay_time_ms));
+            let due = first_until(&self.index.due, now.wall_time_ms);
+            let delayed = || first_until(&self.index.delays, now.delay_time_ms);
             let Some(seq) = due.or_else(delayed) else {
                 return;
             };
@@ -89,29 +90,33 @@ impl State {
     }
 
     /// The oldest finished row, if it is old and has at least this age.
-    fn finished_to_forget(&self, age_ms_min: u64) -> Option<u64> {
+    fn finished_to_forget(&self, age_ms_min: u64) -> Option<Seq> {
         let age_ms = match () {
             () if self.is_fuller_than(16) => 0,
             () if self.is_fuller_than(15) => self.bounds.finished_age_ms_min / 12,
             () if self.is_fuller_than(14) => self.bounds.finished_age_ms_min,
-            () => return first_until(&self.index.kept_until, WallTime(self.wall_time_ms())),
+            () => return first_until(&self.index.kept_until, self.now().wall_time_ms),
         };
-        let old_ms = self.wall_time_ms().checked_sub(age_ms.max(age_ms_min))?;
+        let old_ms = self
+            .now()
+            .wall_time_ms
+            .0
+            .checked_sub(age_ms.max(age_ms_min))?;
         first_until(&self.index.finished, WallTime(old_ms))
     }
 
-    fn beyond_count(&self) -> Option<u64> {
+    fn beyond_count(&self) -> Option<Seq> {
         let queue = *self.overfull.first()?;
-        let finished = &self.index.queues[queue as usize].finished;
+        let finished = &self.index.queues[queue].finished;
         finished.first().map(|(_, seq)| *seq)
     }
 
-    fn with_payload_to_forget(&self) -> Option<u64> {
+    fn with_payload_to_forget(&self) -> Option<Seq> {
         let age_ms = match self.is_fuller_than(15) {
             true => self.bounds.finished_age_ms_min,
             false => self.bounds.discarded_age_ms_max,
         };
-        let old_ms = self.wall_time_ms().checked_sub(age_ms)?;
+        let old_ms = self.now().wall_time_ms.0.checked_sub(age_ms)?;
         first_until(&self.index.ended_with_payload, WallTime(old_ms))
     }
 
@@ -124,7 +129,7 @@ impl State {
 }
 
 /// The number of the first task in an order by time, if its time has come.
-fn first_until<T: Ord>(order: &BTreeSet<(T, u64)>, now: T) -> Option<u64> {
+fn first_until<T: Ord>(order: &BTreeSet<(T, Seq)>, now: T) -> Option<Seq> {
     let (at, seq) = order.first()?;
     (*at <= now).then_some(*seq)
 }

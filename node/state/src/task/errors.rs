@@ -7,6 +7,8 @@ use taskstore_api::v1;
 use super::failure;
 use super::row::TaskRow;
 use crate::State;
+use crate::clocks::WallTime;
+use crate::numbers::Seq;
 use limits::{EARLIER_ERROR_BYTES_MAX, ERROR_BYTES_BESIDE, ERRORS_MAX};
 
 /// The feature level from which on the store keeps more than the last error.
@@ -15,16 +17,14 @@ const LEVEL: u32 = 4;
 /// Persisted as postcard: fields are only ever appended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErrorsRow {
-    /// The number of the task.
-    pub seq: u64,
+    pub seq: Seq,
     /// Oldest first.
     pub errors: Box<[PastError]>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PastError {
-    /// Wall time at which the attempt failed.
-    pub failed_ms: u64,
+    pub failed_ms: WallTime,
     /// Empty as long as the row of the task has the text.
     pub text: Box<str>,
 }
@@ -40,7 +40,12 @@ impl ErrorsRow {
 
 impl State {
     /// Notes that a task has failed at a wall time, or is completed. `before` is the error that its row had until then.
-    pub(super) fn note_end(&mut self, seq: u64, before: Option<Box<str>>, failed_ms: Option<u64>) {
+    pub(super) fn note_end(
+        &mut self,
+        seq: Seq,
+        before: Option<Box<str>>,
+        failed_ms: Option<WallTime>,
+    ) {
         if self.feature_level() < LEVEL {
             return;
         }
@@ -75,7 +80,7 @@ impl State {
             return Vec::new();
         };
         let errors = found.errors.iter().map(|error| v1::TaskError {
-            failed_ms: error.failed_ms,
+            failed_ms: error.failed_ms.0,
             message: failure::shown(&error.text),
         });
         let mut errors: Vec<_> = errors.collect();

@@ -11,7 +11,9 @@ use super::index::Way;
 use super::row::TaskRow;
 use super::rows::TaskRows;
 use super::seqs::SeqSet;
+use crate::clocks::WallTime;
 use crate::command::TaskState;
+use crate::numbers::{QueueId, Seq};
 
 /// When a group came into the line, or gave a task for the last time: the revision, and the task's place in its claim.
 /// The lowest is at the front.
@@ -24,7 +26,7 @@ pub struct Turn {
 /// The turn of a group, for as long as it has an unfinished task. Persisted as postcard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TurnRow {
-    pub queue: u32,
+    pub queue: QueueId,
     pub group: Arc<str>,
     pub turn: Turn,
 }
@@ -46,7 +48,7 @@ pub(crate) struct Group {
     pub turn: Turn,
     /// In an ordered queue, the tasks that hold a place, with the priority of those that are available. One that is
     /// scheduled or pending comes into its place later.
-    in_order: BTreeMap<u64, Option<u8>>,
+    in_order: BTreeMap<Seq, Option<u8>>,
 }
 
 /// Where a group stands in line: first by the priority of its next task.
@@ -61,7 +63,7 @@ pub(crate) struct Groups {
     startable: u64,
     /// The available tasks that are so since their creation, and all others by the wall time since which they are.
     at_once: SeqSet,
-    timed_since: BTreeSet<(u64, u64)>,
+    timed_since: BTreeSet<(WallTime, Seq)>,
 }
 
 impl Turn {
@@ -83,7 +85,7 @@ impl Group {
     }
 
     /// The only task that an ordered group may start now, and its priority.
-    pub fn next_in_order(&self) -> Option<(u64, u8)> {
+    pub fn next_in_order(&self) -> Option<(Seq, u8)> {
         let (seq, priority) = self.in_order.first_key_value()?;
         priority.map(|priority| (*seq, priority))
     }
@@ -114,8 +116,8 @@ impl Groups {
         self.startable
     }
 
-    pub fn oldest_since_ms(&self, rows: &TaskRows) -> Option<u64> {
-        let first = self.at_once.from(0).next();
+    pub fn oldest_since_ms(&self, rows: &TaskRows) -> Option<WallTime> {
+        let first = self.at_once.after(0).next();
         let at_once = first.and_then(|seq| Some(rows.get(seq)?.created_ms));
         let timed = self.timed_since.first().map(|(since_ms, _)| *since_ms);
         at_once.into_iter().chain(timed).min()

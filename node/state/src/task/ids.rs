@@ -6,6 +6,7 @@ use std::hash::{BuildHasher, RandomState};
 use hashbrown::HashTable;
 
 use crate::id::TaskId;
+use crate::numbers::{NamespaceId, Seq};
 
 /// Growing one hash map of millions moves them all at once; of many small ones, one at a time.
 const SHARDS: usize = 256;
@@ -16,13 +17,13 @@ const SHARDS: usize = 256;
 pub struct Slot(u64);
 
 impl Slot {
-    fn new(hash: u64, seq: u64) -> Slot {
-        debug_assert!(seq < 1 << 48);
-        Slot(hash << 48 | seq)
+    fn new(hash: u64, seq: Seq) -> Slot {
+        debug_assert!(seq.0 < 1 << 48);
+        Slot(hash << 48 | seq.0)
     }
 
-    fn seq(self) -> u64 {
-        self.0 & ((1 << 48) - 1)
+    fn seq(self) -> Seq {
+        Seq(self.0 & ((1 << 48) - 1))
     }
 
     /// The table looks at the low and the high bits.
@@ -54,11 +55,11 @@ impl<S: BuildHasher> Ids<S> {
     /// Returns the task with this id. `is_it` tells it from others whose ids have the same hash.
     pub fn find<T>(
         &self,
-        namespace: u32,
+        namespace: NamespaceId,
         id: &TaskId,
-        is_it: impl Fn(u64) -> Option<T>,
+        is_it: impl Fn(Seq) -> Option<T>,
     ) -> Option<T> {
-        let (shard, wanted) = self.slot(namespace, id, 0);
+        let (shard, wanted) = self.slot(namespace, id, Seq::MIN);
         let mut found = None;
         self.shards[shard].find(wanted.spread(), |slot| {
             if slot.has_hash_of(wanted) {
@@ -70,19 +71,19 @@ impl<S: BuildHasher> Ids<S> {
     }
 
     /// The id is not there yet.
-    pub fn insert(&mut self, namespace: u32, id: &TaskId, seq: u64) {
+    pub fn insert(&mut self, namespace: NamespaceId, id: &TaskId, seq: Seq) {
         let (shard, slot) = self.slot(namespace, id, seq);
         self.shards[shard].insert_unique(slot.spread(), slot, |slot| slot.spread());
     }
 
-    pub fn remove(&mut self, namespace: u32, id: &TaskId, seq: u64) {
+    pub fn remove(&mut self, namespace: NamespaceId, id: &TaskId, seq: Seq) {
         let (shard, slot) = self.slot(namespace, id, seq);
         if let Ok(found) = self.shards[shard].find_entry(slot.spread(), |other| other.0 == slot.0) {
             found.remove();
         }
     }
 
-    fn slot(&self, namespace: u32, id: &TaskId, seq: u64) -> (usize, Slot) {
+    fn slot(&self, namespace: NamespaceId, id: &TaskId, seq: Seq) -> (usize, Slot) {
         let hash = self.hasher.hash_one((namespace, id));
         ((hash >> 32) as usize % SHARDS, Slot::new(hash, seq))
     }

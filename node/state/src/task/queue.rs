@@ -1,6 +1,7 @@
 //! The row of one queue and what is derived from its tasks.
 
 use std::collections::BTreeSet;
+use std::ops;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -11,9 +12,10 @@ use super::row::Texts;
 use super::rows::TaskRows;
 use super::rules::Rules;
 use super::seqs::SeqSet;
-use crate::clocks::WallTime;
+use crate::clocks::{DelayTime, WallTime};
 use crate::command::TaskState;
 use crate::id::Name;
+use crate::numbers::{NamespaceId, QueueId, Seq};
 
 /// Texts of new tasks that a queue shares with the tasks before.
 const TEXTS_SHARED_MAX: usize = 8;
@@ -21,8 +23,8 @@ const TEXTS_SHARED_MAX: usize = 8;
 /// Persisted as postcard: fields are only ever appended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueRow {
-    pub id: u32,
-    pub namespace: u32,
+    pub id: QueueId,
+    pub namespace: NamespaceId,
     pub name: Name,
     pub totals: Totals,
 }
@@ -39,19 +41,19 @@ pub struct Totals {
 
 /// Rebuilt from the rows; neither hashed nor persisted.
 pub(crate) struct QueueIndex {
-    pub namespace: u32,
+    pub namespace: NamespaceId,
     /// What the rules of the queue come to.
     pub rules: Arc<Rules>,
     /// Tasks without a group.
     pub available: Available,
     pub groups: Groups,
-    /// The delay time at which the queue may start more tasks, if its rate allows none before.
-    pub starts_again_ms: Option<u64>,
+    /// When the queue may start more tasks, if its rate allows none before.
+    pub starts_again_ms: Option<DelayTime>,
     /// Every row of the queue by `seq`.
     pub tasks: SeqSet,
     /// Finished tasks by their end, and until when the first of them is kept.
-    pub finished: BTreeSet<(WallTime, u64)>,
-    pub kept_until: Option<(WallTime, u64)>,
+    pub finished: BTreeSet<(WallTime, Seq)>,
+    pub kept_until: Option<(WallTime, Seq)>,
     pub counts: [u64; TaskState::COUNT],
     pub payload_bytes: u64,
     /// The kinds and content types of the last creates: most tasks of a queue share a few.
@@ -59,7 +61,21 @@ pub(crate) struct QueueIndex {
 }
 
 /// The namespace of a number that no queue has.
-const NONE: u32 = u32::MAX;
+const NONE: NamespaceId = NamespaceId::MAX;
+
+impl ops::Index<QueueId> for Vec<QueueIndex> {
+    type Output = QueueIndex;
+
+    fn index(&self, id: QueueId) -> &QueueIndex {
+        &self[id.0 as usize]
+    }
+}
+
+impl ops::IndexMut<QueueId> for Vec<QueueIndex> {
+    fn index_mut(&mut self, id: QueueId) -> &mut QueueIndex {
+        &mut self[id.0 as usize]
+    }
+}
 
 impl QueueIndex {
     /// Stands for a number that no queue has.
@@ -89,7 +105,7 @@ impl QueueIndex {
         let since = single.into_iter().chain(self.groups.oldest_since_ms(rows));
         since
             .min()
-            .map_or(0, |since| now_ms.saturating_sub(since).max(1))
+            .map_or(0, |since| WallTime(now_ms).since(since).max(1))
     }
 
     /// How many available tasks a claim could get now, if the queue may start any number.

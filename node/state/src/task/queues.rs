@@ -10,6 +10,7 @@ use crate::State;
 use crate::access::{Caller, Of, Right};
 use crate::command::TaskState;
 use crate::id::Name;
+use crate::numbers::{NamespaceId, QueueId};
 use limits::{LIST_SCAN_ROWS_MAX, PAGE_SIZE_MAX};
 
 /// Which queues a list has.
@@ -47,7 +48,7 @@ pub struct Survey {
 
 #[derive(Debug)]
 struct Rank {
-    id: u32,
+    id: QueueId,
     unfinished: u64,
     oldest_available_ms: u64,
 }
@@ -62,7 +63,7 @@ impl Survey {
 
     /// Chooses the queues that a person should look at, if there are more than `max`: those with the most
     /// unfinished tasks, and those whose oldest available task has waited longest, half of each.
-    pub fn choose(&mut self, max: usize) -> BTreeSet<u32> {
+    pub fn choose(&mut self, max: usize) -> BTreeSet<QueueId> {
         if self.ranks.len() <= max {
             return self.ranks.iter().map(|rank| rank.id).collect();
         }
@@ -73,7 +74,7 @@ impl Survey {
 
     /// Returns the first queues by a number. Among equals the oldest queues come first, so that idle ones do not
     /// take turns.
-    fn highest(&mut self, count: usize, by: impl Fn(&Rank) -> u64) -> BTreeSet<u32> {
+    fn highest(&mut self, count: usize, by: impl Fn(&Rank) -> u64) -> BTreeSet<QueueId> {
         let order = |rank: &Rank| (Reverse(by(rank)), rank.id);
         self.ranks.select_nth_unstable_by_key(count, order);
         self.ranks[..count].iter().map(|rank| rank.id).collect()
@@ -112,7 +113,7 @@ impl State {
             };
             for pattern in self.readable(caller, namespace, Of::Queues, &filter.prefix) {
                 let of_namespace = self.index.queues_from(id, first.max(pattern.text()));
-                let covered = |(name, _): &(&Name, u32)| pattern.covers(name.as_str());
+                let covered = |(name, _): &(&Name, QueueId)| pattern.covers(name.as_str());
                 for (queue, id) in of_namespace.take_while(covered) {
                     if queues.len() == size {
                         let next = Some(place(queue.as_str()));
@@ -130,7 +131,7 @@ impl State {
         &'a self,
         caller: Option<&'a Caller>,
         first: &'a str,
-    ) -> Box<dyn Iterator<Item = (&'a Name, u32)> + 'a> {
+    ) -> Box<dyn Iterator<Item = (&'a Name, NamespaceId)> + 'a> {
         let Some((row, caller)) = self.access().zip(caller) else {
             return Box::new(self.index.namespaces_from(first));
         };
@@ -155,7 +156,7 @@ impl State {
             }
             let oldest_available_ms = queue.oldest_available_ms(&self.tables.tasks, now_ms);
             survey.ranks.push(Rank {
-                id: (from + at) as u32,
+                id: QueueId((from + at) as u32),
                 unfinished: queue.unfinished(),
                 oldest_available_ms,
             });

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::rules::{Rules, RulesRow};
 use crate::State;
 use crate::clocks::DelayTime;
+use crate::numbers::QueueId;
 
 /// The period is counted in so many shares.
 const SHARES: u64 = 16;
@@ -37,29 +38,29 @@ impl Rate {
     }
 
     /// When the starts with this time count no more.
-    fn end_ms(self, at_ms: u64) -> u64 {
+    fn end_ms(self, at_ms: DelayTime) -> DelayTime {
         match self.counts {
-            Counts::Shares => at_ms + self.share_ms() + self.per_ms,
-            Counts::Starts => at_ms + self.per_ms,
+            Counts::Shares => at_ms.after(self.share_ms() + self.per_ms),
+            Counts::Starts => at_ms.after(self.per_ms),
         }
     }
 }
 
-/// Times in delay time, and how many tasks started then; oldest first.
+/// Times, and how many tasks started then; oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Starts(Vec<(u64, u64)>);
+pub struct Starts(Vec<(DelayTime, u64)>);
 
 impl Starts {
-    fn left(&self, rate: Rate, now_ms: u64) -> u64 {
+    fn left(&self, rate: Rate, now_ms: DelayTime) -> u64 {
         let counting = self.0.iter().filter(|(at, _)| rate.end_ms(*at) > now_ms);
         let started: u64 = counting.map(|(_, count)| count).sum();
         rate.starts_max.saturating_sub(started)
     }
 
-    fn add(&mut self, rate: Rate, now_ms: u64) {
+    fn add(&mut self, rate: Rate, now_ms: DelayTime) {
         self.0.retain(|(at, _)| rate.end_ms(*at) > now_ms);
         match (rate.counts, self.0.last_mut()) {
-            (Counts::Shares, Some((from, started))) if now_ms < *from + rate.share_ms() => {
+            (Counts::Shares, Some((from, started))) if now_ms < from.after(rate.share_ms()) => {
                 *started += 1;
             }
             (Counts::Starts, Some((last, started)))
@@ -73,29 +74,29 @@ impl Starts {
 
     /// Returns the same starts for another rate. Those of a share count from the last moment at which they can have
     /// been.
-    pub(crate) fn under(&self, before: Rate, rate: Rate, now_ms: u64) -> Starts {
+    pub(crate) fn under(&self, before: Rate, rate: Rate, now_ms: DelayTime) -> Starts {
         let keeps_times = before.counts == rate.counts
             && (before.counts == Counts::Starts || rate.per_ms >= before.per_ms);
         if keeps_times {
             return self.clone();
         }
         let shares = self.0.iter().map(|(from, started)| {
-            let last_ms = from + before.share_ms() - 1;
+            let last_ms = from.after(before.share_ms() - 1);
             (last_ms.min(now_ms), *started)
         });
         Starts(shares.collect())
     }
 
     /// When fewer starts count than now.
-    fn next_end_ms(&self, rate: Rate, now_ms: u64) -> Option<u64> {
+    fn next_end_ms(&self, rate: Rate, now_ms: DelayTime) -> Option<DelayTime> {
         let mut ends = self.0.iter().map(|(at, _)| rate.end_ms(*at));
         ends.find(|end_ms| *end_ms > now_ms)
     }
 }
 
 impl State {
-    pub(super) fn starts_left(&self, queue: u32) -> u64 {
-        let Some(rate) = self.index.queues[queue as usize].rules.rate else {
+    pub(super) fn starts_left(&self, queue: QueueId) -> u64 {
+        let Some(rate) = self.index.queues[queue].rules.rate else {
             return u64::MAX;
         };
         let row = self.tables.rules.get(&queue);
@@ -118,9 +119,9 @@ impl State {
         }
     }
 
-    pub(super) fn count_start(&mut self, queue: u32) {
+    pub(super) fn count_start(&mut self, queue: QueueId) {
         let now_ms = self.tables.meta.delay_time_ms;
-        if let Some(rate) = self.index.queues[queue as usize].rules.rate
+        if let Some(rate) = self.index.queues[queue].rules.rate
             && let Some(row) = self.tables.rules.get_mut(&queue)
         {
             Arc::make_mut(row).starts.add(rate, now_ms);
@@ -129,8 +130,8 @@ impl State {
     }
 
     /// The delay time at which a queue that has started enough may start more.
-    pub(super) fn starts_again_at(&self, queue: u32) -> Option<u64> {
-        let rate = self.index.queues[queue as usize].rules.rate?;
+    pub(super) fn starts_again_at(&self, queue: QueueId) -> Option<DelayTime> {
+        let rate = self.index.queues[queue].rules.rate?;
         let row = self.tables.rules.get(&queue)?;
         let now_ms = self.tables.meta.delay_time_ms;
         match row.starts.left(rate, now_ms) {
@@ -140,14 +141,14 @@ impl State {
     }
 
     /// Keeps in the index when the queue may start more.
-    pub(super) fn note_rate(&mut self, queue: u32) {
+    pub(super) fn note_rate(&mut self, queue: QueueId) {
         let starts_again_at = self.starts_again_at(queue);
         self.index.set_starts_again(queue, starts_again_at);
     }
 
     /// Wakes the claims that wait for queues which may start tasks again.
     pub(crate) fn lift_rates(&mut self) {
-        let now = DelayTime(self.tables.meta.delay_time_ms);
+        let now = self.tables.meta.delay_time_ms;
         while let Some((at, queue)) = self.index.starts_again.first().copied()
             && at <= now
         {
@@ -166,9 +167,9 @@ mod tests {
     fn play(rate: Rate, step_ms: u64, mut wanted: impl FnMut(u64) -> u64) -> Vec<u64> {
         let (mut starts, mut times) = (Starts::default(), Vec::new());
         for now_ms in (0..20 * rate.per_ms).step_by(step_ms as usize) {
-            let count = wanted(now_ms / step_ms).min(starts.left(rate, now_ms));
+            let count = wanted(now_ms / step_ms).min(starts.left(rate, DelayTime(now_ms)));
             for _ in 0..count {
-                starts.add(rate, now_ms);
+                starts.add(rate, DelayTime(now_ms));
                 times.push(now_ms);
             }
             assert!(starts.0.len() as u64 <= TIMES_MAX + 2);

@@ -7,6 +7,7 @@ use super::show::Shown;
 use crate::State;
 use crate::command::TaskState;
 use crate::id::{Name, TaskId};
+use crate::numbers::{QueueId, Seq};
 use limits::{ANSWER_BYTES_MAX, LIST_SCAN_ROWS_MAX, PAGE_SIZE_MAX};
 
 /// A row of a snapshot beside payload, result and error.
@@ -63,7 +64,7 @@ impl State {
     /// How many tasks of the queue a claim could get now.
     pub fn available(&self, namespace: &Name, queue: &Name) -> u64 {
         self.queue_id(namespace, queue).map_or(0, |id| {
-            let startable = self.index.queues[id as usize].startable();
+            let startable = self.index.queues[id].startable();
             startable.min(self.may_start(id))
         })
     }
@@ -71,7 +72,7 @@ impl State {
     /// How many tasks of the queue are not finished.
     pub fn unfinished(&self, namespace: &Name, queue: &Name) -> u64 {
         let id = self.queue_id(namespace, queue);
-        id.map_or(0, |id| self.index.queues[id as usize].unfinished())
+        id.map_or(0, |id| self.index.queues[id].unfinished())
     }
 
     /// Whether tasks still run under this claim id: its retry gets them back.
@@ -87,7 +88,7 @@ impl State {
 
     /// Returns the task with this number as it is now.
     pub fn get_again(&self, seq: u64) -> Option<Shown> {
-        Some(self.show(self.tables.tasks.get(seq)?, true))
+        Some(self.show(self.tables.tasks.get(Seq(seq))?, true))
     }
 
     pub(crate) fn task(&self, namespace: &Name, id: &TaskId) -> Option<&TaskRow> {
@@ -117,9 +118,7 @@ impl State {
         let size = size.clamp(1, PAGE_SIZE_MAX);
         let mut last = after_seq;
         let mut bytes = 0;
-        let rows = self.index.queues[id as usize]
-            .tasks
-            .from(after_seq.saturating_add(1));
+        let rows = self.index.queues[id].tasks.after(after_seq);
         for (looked_at, seq) in rows.enumerate() {
             if page.tasks.len() == size || looked_at == LIST_SCAN_ROWS_MAX {
                 page.next_after_seq = last;
@@ -136,16 +135,16 @@ impl State {
                 }
                 page.tasks.push(self.show(row, full));
             }
-            last = seq;
+            last = seq.0;
         }
         page
     }
 
-    pub(crate) fn queue_id(&self, namespace: &Name, queue: &Name) -> Option<u32> {
+    pub(crate) fn queue_id(&self, namespace: &Name, queue: &Name) -> Option<QueueId> {
         self.index.queue(self.index.namespace(namespace)?, queue)
     }
 
-    pub(crate) fn queue_names(&self, queue: u32) -> Option<(Name, Name)> {
+    pub(crate) fn queue_names(&self, queue: QueueId) -> Option<(Name, Name)> {
         let row = self.tables.queues.get(&queue)?;
         Some((
             self.tables.namespaces.get(&row.namespace)?.clone(),

@@ -5,22 +5,23 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::clocks::Now;
+use crate::clocks::{DelayTime, LeaseTime, Now, WallTime};
 use crate::command::TaskState;
 use crate::hash;
 use crate::id::TaskId;
+use crate::numbers::{QueueId, Seq};
 use crate::row::{PayloadFacts, Row};
 use limits::ANSWER_ROW_BYTES;
 
 /// Persisted as `written::Written`. There are millions of them: each byte here counts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TaskRow {
-    /// Given at the create, never re-used; also the key of the payload.
-    pub seq: u64,
+    /// Also the key of the payload.
+    pub seq: Seq,
     pub revision: u64,
-    pub created_ms: u64,
-    /// The earliest start, as the create named it; 0: at once.
-    pub not_before_ms: u64,
+    pub created_ms: WallTime,
+    /// The earliest start, as the create named it; `NONE`: at once.
+    pub not_before_ms: WallTime,
     pub payload_hash: [u8; 16],
     /// Hash of everything persisted, kept so that a change hashes a row once. Bytes, because a `u128`
     /// would be aligned.
@@ -30,7 +31,7 @@ pub struct TaskRow {
     /// What happened since the create; nothing before the first claim.
     pub(crate) past: Option<Box<Past>>,
     pub lease_ms: u32,
-    pub queue: u32,
+    pub queue: QueueId,
     pub payload_bytes: u32,
     pub attempts_max: u16,
     pub priority: u8,
@@ -73,40 +74,40 @@ pub enum Phase {
     Available,
     Running(Running),
     Retryable {
-        due_ms: u64,
+        due_ms: WallTime,
     },
     Completed(Completed),
     /// The task was given up, and has lost its payload.
     Discarded {
-        finished_ms: u64,
+        finished_ms: WallTime,
     },
     // From feature level 2 on:
-    /// Available again, since this wall time.
+    /// Available again.
     AvailableAgain {
-        since_ms: u64,
+        since_ms: WallTime,
     },
-    /// Retryable, until this point of delay time.
+    /// Retryable, on a clock that never goes back.
     RetryableLater {
-        until_ms: u64,
+        until_ms: DelayTime,
     },
     /// Discarded with its payload, so that it can be run again.
     DiscardedWithPayload {
-        finished_ms: u64,
+        finished_ms: WallTime,
     },
     Cancelled {
-        finished_ms: u64,
+        finished_ms: WallTime,
         has_payload: bool,
     },
     /// Cancelled because another task with its key was created in its place.
     CancelledForAnother {
-        finished_ms: u64,
+        finished_ms: WallTime,
     },
     /// The task waits until others are finished. From feature level 3 on.
     Pending,
     // From feature level 5 on:
     /// Available again, and behind all that were available before this wall time.
     AvailableInLine {
-        since_ms: u64,
+        since_ms: WallTime,
     },
     /// Available since the create, which named an earlier `not_before`.
     AvailableOverdue,
@@ -139,8 +140,7 @@ impl Phase {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Running {
-    /// The end of the lease, in lease time.
-    pub deadline_ms: u64,
+    pub deadline_ms: LeaseTime,
     pub holder: Arc<Holder>,
     /// Place in the claim's answer.
     pub place: u32,
@@ -155,7 +155,7 @@ pub struct Holder {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Completed {
-    pub finished_ms: u64,
+    pub finished_ms: WallTime,
     #[serde(with = "serde_bytes")]
     pub result: Box<[u8]>,
 }
@@ -197,9 +197,9 @@ impl Past {
 
 impl Fresh {
     /// The phase that a create gives to a task.
-    pub fn new(not_before_ms: u64, now: Now) -> Fresh {
+    pub fn new(not_before_ms: WallTime, now: Now) -> Fresh {
         match not_before_ms {
-            0 => Fresh::Available,
+            WallTime::NONE => Fresh::Available,
             _ if not_before_ms > now.wall_time_ms => Fresh::Scheduled,
             _ if now.level >= 5 => Fresh::AvailableOverdue,
             _ => Fresh::Available,
@@ -281,7 +281,7 @@ impl TaskRow {
     }
 
     /// Wall time at which the task was settled for good.
-    pub fn finished_ms(&self) -> Option<u64> {
+    pub fn finished_ms(&self) -> Option<WallTime> {
         match &self.past().phase {
             Phase::Completed(done) => Some(done.finished_ms),
             Phase::Discarded { finished_ms }
@@ -312,7 +312,7 @@ impl TaskRow {
                 }
         );
         (!is_gone).then_some(PayloadFacts {
-            seq: self.seq,
+            seq: self.seq.0,
             bytes: self.payload_bytes as usize,
             hash: self.payload_hash,
         })
@@ -321,7 +321,7 @@ impl TaskRow {
     /// Place among the available tasks of its queue. Up to feature level 4, a task that comes back keeps its place.
     pub fn order(&self) -> Order {
         let first_ms = match self.not_before_ms {
-            0 => self.created_ms,
+            WallTime::NONE => self.created_ms,
             not_before_ms => not_before_ms,
         };
         let since_ms = match self.past().phase {
@@ -339,7 +339,7 @@ impl TaskRow {
     }
 
     /// Wall time since which a claim could get the task, if one can.
-    pub fn available_since_ms(&self) -> u64 {
+    pub fn available_since_ms(&self) -> WallTime {
         match self.past().phase {
             Phase::AvailableAgain { since_ms } | Phase::AvailableInLine { since_ms } => since_ms,
             _ => self.created_ms.max(self.not_before_ms),
@@ -378,6 +378,6 @@ impl TaskRow {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Order {
     pub priority: u8,
-    pub since_ms: u64,
-    pub seq: u64,
+    pub since_ms: WallTime,
+    pub seq: Seq,
 }

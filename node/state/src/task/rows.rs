@@ -7,6 +7,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 
 use super::row::TaskRow;
+use crate::numbers::Seq;
 
 const PAGE_ROWS: usize = 8;
 
@@ -19,9 +20,9 @@ pub struct TaskRows {
     len: usize,
 }
 
-fn place(seq: u64) -> (u64, usize) {
+fn place(seq: Seq) -> (u64, usize) {
     let page_rows = PAGE_ROWS as u64;
-    (seq / page_rows, (seq % page_rows) as usize)
+    (seq.0 / page_rows, (seq.0 % page_rows) as usize)
 }
 
 impl TaskRows {
@@ -43,12 +44,12 @@ impl TaskRows {
         page.iter().flatten().next_back()
     }
 
-    pub fn get(&self, seq: u64) -> Option<&Arc<TaskRow>> {
+    pub fn get(&self, seq: Seq) -> Option<&Arc<TaskRow>> {
         let (page, at) = place(seq);
         self.pages.get(&page)?[at].as_ref()
     }
 
-    pub(crate) fn get_mut(&mut self, seq: u64) -> Option<&mut Arc<TaskRow>> {
+    pub(crate) fn get_mut(&mut self, seq: Seq) -> Option<&mut Arc<TaskRow>> {
         let (page, at) = place(seq);
         Arc::make_mut(self.pages.get_mut(&page)?)[at].as_mut()
     }
@@ -67,7 +68,7 @@ impl TaskRows {
         }
     }
 
-    pub(crate) fn remove(&mut self, seq: u64) -> Option<Arc<TaskRow>> {
+    pub(crate) fn remove(&mut self, seq: Seq) -> Option<Arc<TaskRow>> {
         let (number, at) = place(seq);
         let page = Arc::make_mut(self.pages.get_mut(&number)?);
         let row = page[at].take()?;

@@ -12,13 +12,14 @@ use super::row::TaskRow;
 use super::settle::BackOff;
 use crate::command::{Rejection, RulesChange, SetRules, TaskState};
 use crate::encoded::Encoded;
+use crate::numbers::{QueueId, Seq};
 use crate::{Bounds, State};
 use limits::ATTEMPTS_DEFAULT;
 
 /// Only queues with rules have a row. Persisted as postcard.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct RulesRow {
-    pub queue: u32,
+    pub queue: QueueId,
     pub paused: bool,
     pub rules: Encoded<QueueRules>,
     pub starts: Starts,
@@ -112,7 +113,7 @@ impl State {
             }
             RulesChange::Paused(paused) => row.paused = paused,
         }
-        let tasks = queue.map_or(0, |queue| self.index.queues[queue as usize].unfinished());
+        let tasks = queue.map_or(0, |queue| self.index.queues[queue].unfinished());
         if row.rules.0.ordered != before.rules.0.ordered && tasks > 0 {
             let queue = set.queue;
             return Err(Rejection::QueueInUse { queue, tasks });
@@ -153,17 +154,17 @@ impl State {
     }
 
     /// The rules of the task's queue.
-    pub(super) fn rules_of(&self, seq: u64) -> Arc<Rules> {
+    pub(super) fn rules_of(&self, seq: Seq) -> Arc<Rules> {
         let row = self.tables.tasks.get(seq);
-        let queue = row.and_then(|row| self.index.queues.get(row.queue as usize));
+        let queue = row.and_then(|row| self.index.queues.get(row.queue.0 as usize));
         queue
             .map_or(&self.index.default_rules, |queue| &queue.rules)
             .clone()
     }
 
     /// How many more tasks the rules let a queue start now, whatever waits.
-    pub(super) fn may_start(&self, queue: u32) -> u64 {
-        let index = &self.index.queues[queue as usize];
+    pub(super) fn may_start(&self, queue: QueueId) -> u64 {
+        let index = &self.index.queues[queue];
         if index.rules.paused {
             return 0;
         }
@@ -180,7 +181,7 @@ impl State {
 
     /// How many more tasks may run in the queue of the task, and in its group.
     pub(crate) fn room_to_run(&self, row: &TaskRow) -> (u64, u64) {
-        let queue = &self.index.queues[row.queue as usize];
+        let queue = &self.index.queues[row.queue];
         let group = self.group(row.seq);
         let group = group.and_then(|group| queue.groups.get(group));
         let in_queue = queue.counts[TaskState::Running as usize];

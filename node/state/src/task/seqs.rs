@@ -5,6 +5,7 @@ use std::collections::btree_map::Entry;
 use std::iter;
 
 use super::index::Way;
+use crate::numbers::Seq;
 
 const BITS: u64 = u64::BITS as u64;
 
@@ -13,10 +14,10 @@ const BITS: u64 = u64::BITS as u64;
 pub(crate) struct SeqSet(BTreeMap<u64, u64>);
 
 impl SeqSet {
-    pub fn place(&mut self, way: Way, seq: u64) {
+    pub fn place(&mut self, way: Way, seq: impl Into<u64>) {
         match way {
-            Way::In => self.insert(seq),
-            Way::Out => self.remove(seq),
+            Way::In => self.insert(seq.into()),
+            Way::Out => self.remove(seq.into()),
         }
     }
 
@@ -35,6 +36,11 @@ impl SeqSet {
 
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// Returns the tasks behind one whose number a caller has named, in ascending order.
+    pub fn after(&self, seq: u64) -> impl Iterator<Item = Seq> + '_ {
+        self.from(seq.saturating_add(1)).map(Seq)
     }
 
     /// Returns the numbers from `first` on, in ascending order.

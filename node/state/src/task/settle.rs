@@ -9,6 +9,7 @@ use crate::access::{Caller, Right};
 use crate::clocks::Now;
 use crate::command::{Extend, Lease, Rejection, Settle, SettleAction, Settled, TaskState};
 use crate::id::Token;
+use crate::numbers::Seq;
 use limits::{ERROR_BYTES_CROWDED, ERROR_BYTES_DISCARDED_CROWDED, NOT_BEFORE_AHEAD_MS_MAX};
 
 /// The waits between the attempts of a task.
@@ -30,13 +31,13 @@ impl Default for BackOff {
 impl BackOff {
     /// The first wait, doubled with every failure up to the longest, and up to a tenth more that differs by task, so
     /// that tasks which failed together do not come back together.
-    pub fn wait_ms(self, failures: u32, seq: u64) -> u64 {
+    pub fn wait_ms(self, failures: u32, seq: Seq) -> u64 {
         let doublings = failures.saturating_sub(1).min(32);
         let wait_ms = self
             .first_ms
             .saturating_mul(1 << doublings)
             .min(self.max_ms);
-        let mixed = (seq ^ (u64::from(failures) << 48)).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
+        let mixed = (seq.0 ^ (u64::from(failures) << 48)).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
         wait_ms + mixed % (wait_ms / 10 + 1)
     }
 }
@@ -45,7 +46,7 @@ pub enum SettlePlan {
     /// The lease has settled the task in this way before: this is a retry.
     Before(Settled),
     Now {
-        seq: u64,
+        seq: Seq,
         action: SettleAction,
     },
 }
@@ -111,7 +112,7 @@ impl Settle {
 }
 
 pub struct ExtendPlan {
-    pub seq: u64,
+    pub seq: Seq,
     lease_ms: u64,
 }
 
@@ -122,7 +123,7 @@ impl Extend {
         // Another task may have started since the lease ran out, and taken the last place that the queue has.
         let may_run_again =
             !is_over && state.may_go_on(row, &self.lease) && state.has_room_to_run(row);
-        let has_time = state.run_until_ms(row.seq) > state.lease_time_ms();
+        let has_time = state.run_until_ms(row.seq) > state.now().lease_time_ms;
         if !has_time || !may_run_again && !state.holds(row, &self.lease) {
             return Err(Rejection::LeaseLost { id: self.lease.id });
         }
@@ -145,7 +146,7 @@ impl Extend {
     pub(crate) fn act(state: &mut State, plan: ExtendPlan) -> u64 {
         let ExtendPlan { seq, lease_ms } = plan;
         let now_ms = state.tables.meta.lease_time_ms;
-        let until_ms = now_ms.saturating_add(lease_ms);
+        let until_ms = now_ms.after(lease_ms);
         let until_ms = until_ms.min(state.run_until_ms(seq));
         state.update(seq, |row| match &mut row.past_mut().phase {
             Phase::Running(running) | Phase::RunningFor(running, _) => {
@@ -160,7 +161,7 @@ impl Extend {
                 });
             }
         });
-        until_ms - now_ms
+        until_ms.since(now_ms)
     }
 }
 

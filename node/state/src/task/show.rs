@@ -8,8 +8,10 @@ use super::carried::Carried;
 use super::failure;
 use super::row::{Phase, TaskRow};
 use crate::State;
+use crate::clocks::WallTime;
 use crate::command::{Claimed, TaskState};
 use crate::id::Name;
+use crate::numbers::QueueId;
 
 /// A task for a caller. Members send it to each other from feature level 5 on.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -38,14 +40,14 @@ impl State {
             kind: row.texts.kind.to_string(),
             content_type: row.texts.content_type.to_string(),
             priority: row.priority.into(),
-            not_before_ms: row.not_before_ms,
+            not_before_ms: row.not_before_ms.0,
             lease_ms: row.lease_ms.into(),
             attempts_max: row.attempts_max.into(),
             state: v1::TaskState::from(row.state()).into(),
             attempts: past.failures + u32::from(has_last),
             abandonments: past.abandonments,
-            created_ms: row.created_ms,
-            finished_ms: row.finished_ms().unwrap_or_default(),
+            created_ms: row.created_ms.0,
+            finished_ms: row.finished_ms().unwrap_or_default().0,
             lease_token: past.token,
             result: match &past.phase {
                 Phase::Completed(done) if with_result => Bytes::copy_from_slice(&done.result),
@@ -60,7 +62,7 @@ impl State {
         // Below feature level 3 members cannot pass these on, and every member has to give the same answer.
         if self.feature_level() >= 3 {
             let (waits_for, until_ms) = self.waits_for(row);
-            (task.waits_for, task.waits_until_ms) = (waits_for.into(), until_ms);
+            (task.waits_for, task.waits_until_ms) = (waits_for.into(), until_ms.0);
             if let Some((running, _)) = past.phase.running() {
                 task.worker = running.holder.worker.to_string();
             }
@@ -75,7 +77,11 @@ impl State {
         }
         let details = self.details(seq);
         let carried = details.map_or_else(Carried::default, |found| found.show(&mut task));
-        Shown { seq, task, carried }
+        Shown {
+            seq: seq.0,
+            task,
+            carried,
+        }
     }
 
     /// Returns a task that a claim has got, unless a later command has ended its lease.
@@ -86,13 +92,13 @@ impl State {
     }
 
     /// Returns why no worker has the task, and the wall time until which that lasts at least, if it is known.
-    fn waits_for(&self, row: &TaskRow) -> (Wait, u64) {
+    fn waits_for(&self, row: &TaskRow) -> (Wait, WallTime) {
         let meta = &self.tables.meta;
         match row.past().phase {
             Phase::Scheduled => (Wait::Time, row.not_before_ms),
             Phase::Retryable { due_ms } => (Wait::Retry, due_ms),
             Phase::RetryableLater { until_ms } => (Wait::Retry, meta.wall_time_at(until_ms)),
-            Phase::Pending => (Wait::Children, 0),
+            Phase::Pending => (Wait::Children, WallTime::NONE),
             Phase::Available
             | Phase::AvailableAgain { .. }
             | Phase::AvailableInLine { .. }
@@ -103,32 +109,32 @@ impl State {
             | Phase::Discarded { .. }
             | Phase::DiscardedWithPayload { .. }
             | Phase::Cancelled { .. }
-            | Phase::CancelledForAnother { .. } => (Wait::Unspecified, 0),
+            | Phase::CancelledForAnother { .. } => (Wait::Unspecified, WallTime::NONE),
         }
     }
 
-    fn waits_in_line(&self, row: &TaskRow) -> (Wait, u64) {
-        let queue = &self.index.queues[row.queue as usize];
+    fn waits_in_line(&self, row: &TaskRow) -> (Wait, WallTime) {
+        let queue = &self.index.queues[row.queue];
         if queue.rules.paused {
-            return (Wait::Pause, 0);
+            return (Wait::Pause, WallTime::NONE);
         }
         if self.may_start(row.queue) == 0 {
             let starts_again = self.starts_again_at(row.queue);
             return match starts_again {
                 Some(at_ms) => (Wait::Rate, self.tables.meta.wall_time_at(at_ms)),
-                None => (Wait::QueueLimit, 0),
+                None => (Wait::QueueLimit, WallTime::NONE),
             };
         }
         let group = self
             .group(row.seq)
             .and_then(|group| queue.groups.get(group));
         if group.is_some_and(|group| group.running >= queue.rules.group_running_max) {
-            return (Wait::GroupLimit, 0);
+            return (Wait::GroupLimit, WallTime::NONE);
         }
         let first = queue.picks(&self.tables.tasks, u64::MAX).next();
         match first.is_some_and(|first| first.seq == row.seq) {
-            true => (Wait::Worker, 0),
-            false => (Wait::Turn, 0),
+            true => (Wait::Worker, WallTime::NONE),
+            false => (Wait::Turn, WallTime::NONE),
         }
     }
 
@@ -148,7 +154,7 @@ impl State {
     }
 
     /// Returns a queue as lists and metrics have it. The service adds its last minutes.
-    pub fn listed_queue(&self, id: u32, now_ms: u64) -> Option<v1::ListedQueue> {
+    pub fn listed_queue(&self, id: QueueId, now_ms: u64) -> Option<v1::ListedQueue> {
         let (namespace, queue) = self.queue_names(id)?;
         let rules = self.tables.rules.get(&id);
         Some(v1::ListedQueue {
@@ -161,9 +167,9 @@ impl State {
         })
     }
 
-    pub(crate) fn stats(&self, id: u32, now_ms: u64) -> Option<v1::QueueStatsResponse> {
+    pub(crate) fn stats(&self, id: QueueId, now_ms: u64) -> Option<v1::QueueStatsResponse> {
         let totals = self.tables.queues.get(&id)?.totals;
-        let queue = &self.index.queues[id as usize];
+        let queue = &self.index.queues[id];
         let count = |state: TaskState| queue.counts[state as usize];
         Some(v1::QueueStatsResponse {
             scheduled: count(TaskState::Scheduled),

@@ -11,22 +11,22 @@ use super::row::{Phase, TaskRow};
 use crate::State;
 use crate::command::{Rejection, TaskState, Tie};
 use crate::id::TaskId;
+use crate::numbers::{QueueId, Seq};
 
 /// Persisted as postcard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TieRow {
-    /// The number of the task.
-    pub seq: u64,
+    pub seq: Seq,
     pub group: Option<Arc<str>>,
     /// The number of the task that waits for this one, and whether this one has ended for it.
-    pub parent: Option<u64>,
+    pub parent: Option<Seq>,
     pub has_counted: bool,
 }
 
 /// A task that waits for others, or has done so. Persisted as postcard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ParentRow {
-    pub seq: u64,
+    pub seq: Seq,
     /// Children that have not ended yet.
     pub children: u32,
     pub failed: u32,
@@ -62,12 +62,12 @@ pub(super) fn check_may_wait(revision: u64, parent: &TaskRow) -> Result<(), Reje
 
 impl State {
     /// Gives a new task its ties, if it has any.
-    pub(super) fn bind(&mut self, seq: u64, tie: Tie) {
+    pub(super) fn bind(&mut self, seq: Seq, tie: Tie) {
         if tie == Tie::default() {
             return;
         }
         let row = self.tables.tasks.get(seq);
-        let namespace = row.map(|row| self.index.queues[row.queue as usize].namespace);
+        let namespace = row.map(|row| self.index.queues[row.queue].namespace);
         let parent = namespace.zip(tie.parent).and_then(|(namespace, id)| {
             let row = self.index.task(&self.tables.tasks, namespace, &id)?;
             Some(row.seq)
@@ -102,7 +102,7 @@ impl State {
         group.unwrap_or_default() == &*tie.group && is_same_parent
     }
 
-    pub(crate) fn group(&self, seq: u64) -> Option<&Arc<str>> {
+    pub(crate) fn group(&self, seq: Seq) -> Option<&Arc<str>> {
         self.tables.ties.get(&seq)?.group.as_ref()
     }
 
@@ -111,7 +111,7 @@ impl State {
         let seq = row.seq;
         let before = self.group(seq).cloned();
         if let Some(task) = self.tables.tasks.get(seq) {
-            let groups = &self.index.queues[task.queue as usize].groups;
+            let groups = &self.index.queues[task.queue].groups;
             let known = row.group.as_ref().and_then(|name| groups.name(name));
             row.group = known.cloned().or(row.group);
             self.index.place(Way::Out, task, before.as_ref());
@@ -123,7 +123,7 @@ impl State {
 
     /// Keeps the turn of the task's group, and tells the task that waits for this one of its end. `end` is the state in
     /// which the task has just ended.
-    pub(super) fn note_tie(&mut self, seq: u64, end: Option<TaskState>) {
+    pub(super) fn note_tie(&mut self, seq: Seq, end: Option<TaskState>) {
         let Some(tie) = self.tables.ties.get(&seq).cloned() else {
             return;
         };
@@ -160,8 +160,8 @@ impl State {
     }
 
     /// A group has a turn for as long as it has an unfinished task.
-    fn keep_turn(&mut self, queue: u32, group: &Arc<str>) {
-        let groups = &self.index.queues[queue as usize].groups;
+    fn keep_turn(&mut self, queue: QueueId, group: &Arc<str>) {
+        let groups = &self.index.queues[queue].groups;
         let is_there = groups.get(group).is_some_and(|group| group.unfinished > 0);
         let key = (queue, group.clone());
         match (is_there, self.tables.turns.contains_key(&key)) {
@@ -175,21 +175,21 @@ impl State {
             }),
             (false, true) => {
                 self.tables.turns.take(&key, &mut self.scratch);
-                self.index.queues[queue as usize].groups.forget(group);
+                self.index.queues[queue].groups.forget(group);
             }
             _ => {}
         }
     }
 
     pub(crate) fn set_turn(&mut self, row: TurnRow) {
-        let index = &mut self.index.queues[row.queue as usize];
+        let index = &mut self.index.queues[row.queue];
         let rule = index.rules.of_groups();
         index.groups.set_turn(&row.group, row.turn, rule);
         self.tables.turns.set(row, &mut self.scratch);
     }
 
     /// From feature level 4 on, a child that is run again counts again. Its parent waits for it, unless that has started.
-    pub(super) fn renew_child(&mut self, seq: u64) {
+    pub(super) fn renew_child(&mut self, seq: Seq) {
         let Some(tie) = self.tables.ties.get(&seq).cloned() else {
             return;
         };
@@ -207,7 +207,7 @@ impl State {
     }
 
     /// `had_failed`: the child has counted as a failed one.
-    fn add_child(&mut self, parent: u64, had_failed: bool) {
+    fn add_child(&mut self, parent: Seq, had_failed: bool) {
         let row = self.tables.parents.get(&parent).map(|row| **row);
         let row = row.unwrap_or(ParentRow {
             seq: parent,
@@ -226,7 +226,7 @@ impl State {
         }
     }
 
-    fn end_child(&mut self, parent: u64, has_failed: bool) {
+    fn end_child(&mut self, parent: Seq, has_failed: bool) {
         let Some(row) = self.tables.parents.get(&parent).map(|row| **row) else {
             return;
         };
@@ -248,7 +248,7 @@ impl State {
     }
 
     /// From feature level 5 on, a child that was given up and completed after all has not failed.
-    pub(super) fn forgive_child(&mut self, seq: u64) {
+    pub(super) fn forgive_child(&mut self, seq: Seq) {
         let tie = self.tables.ties.get(&seq);
         let parent = tie.and_then(|tie| self.tables.parents.get(&tie.parent?));
         if let Some(parent) = parent.filter(|_| self.feature_level() >= 5) {

@@ -9,12 +9,12 @@ use super::row::TaskRow;
 use super::tie::Together;
 use crate::State;
 use crate::command::{TaskState, Unique};
+use crate::numbers::{QueueId, Seq};
 
 /// The key of a task that has one: a row of its own, so that the others take no memory for it. Persisted as postcard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyRow {
-    /// The number of the task.
-    pub seq: u64,
+    pub seq: Seq,
     pub key: Arc<str>,
 }
 
@@ -28,12 +28,12 @@ impl State {
     /// The task that stands in the way of a new one with this key, and whether it gives way.
     pub(super) fn holder(
         &self,
-        queue: u32,
+        queue: QueueId,
         unique: &Unique,
         together: &Together<'_>,
     ) -> Option<(&TaskRow, bool)> {
         let key: Arc<str> = unique.key.as_str().into();
-        let all = (queue, key.clone(), 0)..=(queue, key, u64::MAX);
+        let all = (queue, key.clone(), Seq::MIN)..=(queue, key, Seq::MAX);
         let seqs = self.index.keys.range(all).map(|(_, _, seq)| *seq);
         let rows = seqs.filter_map(|seq| Some(&**self.tables.tasks.get(seq)?));
         let rows = rows.filter(|row| !together.finished.contains(&&row.id));
@@ -53,7 +53,7 @@ impl State {
     }
 
     /// Takes the key of a task into the index as long as the task is unfinished.
-    pub(super) fn index_key(&mut self, seq: u64) {
+    pub(super) fn index_key(&mut self, seq: Seq) {
         let (Some(key), Some(row)) = (self.tables.keys.get(&seq), self.tables.tasks.get(seq))
         else {
             return;

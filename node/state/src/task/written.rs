@@ -6,23 +6,25 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use super::row::{Fresh, LastSettle, Past, Phase, TaskRow, Texts};
+use crate::clocks::WallTime;
 use crate::id::TaskId;
+use crate::numbers::{QueueId, Seq};
 
 /// Persisted as postcard: fields are only ever appended.
 #[derive(Serialize, Deserialize)]
 struct Written<'a> {
-    seq: u64,
-    queue: u32,
+    seq: Seq,
+    queue: QueueId,
     id: TaskId,
     kind: Cow<'a, str>,
     content_type: Cow<'a, str>,
     priority: u8,
-    not_before_ms: u64,
+    not_before_ms: WallTime,
     lease_ms: u64,
     attempts_max: u32,
     payload_bytes: u32,
     payload_hash: [u8; 16],
-    created_ms: u64,
+    created_ms: WallTime,
     phase: Cow<'a, Phase>,
     failures: u32,
     abandonments: u32,

@@ -12,6 +12,7 @@ use crate::command::{
 };
 use crate::id::{Name, TaskId, Token};
 use crate::load::Loader;
+use crate::numbers::Seq;
 use crate::old::answers::TaskView;
 use crate::task::carried::Carried;
 use crate::task::details::Details;
@@ -62,7 +63,7 @@ pub fn claim_of(queues: &[&str], claim_id: &str, tasks_max: u32) -> Claim {
 
 /// The wait after so many failures in a queue without rules.
 pub fn back_off_ms(failures: u32, seq: u64) -> u64 {
-    BackOff::default().wait_ms(failures, seq)
+    BackOff::default().wait_ms(failures, Seq(seq))
 }
 
 pub fn complete() -> SettleAction {

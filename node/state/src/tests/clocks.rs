@@ -82,7 +82,7 @@ fn one_entry_moves_a_bounded_number_and_the_next_deadline_says_there_is_more() {
     for expected in [2, 4, 5] {
         assert_eq!(
             world.state.next_deadlines().wall_time_ms,
-            Some(START_MS + 1_000)
+            Some(WallTime(START_MS + 1_000))
         );
         world.tick();
         assert_eq!(world.state.available(&name("ns"), &name("q")), expected);
@@ -114,7 +114,7 @@ fn finished_rows_go_by_age_and_by_the_count_of_their_queue() {
     assert_eq!(kept(&world), [2, 3]);
     assert_eq!(
         world.state.next_deadlines().wall_time_ms,
-        Some(world.wall_time_ms + 1)
+        Some(WallTime(world.wall_time_ms + 1))
     );
     world.wall_time_ms += 1;
     world.tick();

@@ -74,17 +74,17 @@ fn row(phase: Phase) -> TaskRow {
         content_type: "text/plain".into(),
     };
     let mut row = TaskRow {
-        seq: 1,
+        seq: Seq(1),
         revision: 13,
-        created_ms: 9,
-        not_before_ms: 4,
+        created_ms: WallTime(9),
+        not_before_ms: WallTime(4),
         payload_hash: [8; 16],
         hash: [0; 16],
         id: id("t1"),
         texts: texts.into(),
         past: None,
         lease_ms: 5,
-        queue: 2,
+        queue: QueueId(2),
         payload_bytes: 7,
         attempts_max: 6,
         priority: 3,
@@ -237,7 +237,7 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
     };
     golden.line("stats", Counters::take(&mut stats));
     let running = row::Running {
-        deadline_ms: 1,
+        deadline_ms: LeaseTime(1),
         holder: Arc::new(row::Holder {
             claim_id: "c".into(),
             worker: "w".into(),
@@ -245,16 +245,26 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
         place: 3,
     };
     let completed = row::Completed {
-        finished_ms: 1,
+        finished_ms: WallTime(1),
         result: b"r".to_vec().into(),
     };
     let phases = [
         ("scheduled", Phase::Scheduled),
         ("available", Phase::Available),
         ("running", Phase::Running(running)),
-        ("retryable", Phase::Retryable { due_ms: 1 }),
+        (
+            "retryable",
+            Phase::Retryable {
+                due_ms: WallTime(1),
+            },
+        ),
         ("completed", Phase::Completed(completed)),
-        ("discarded", Phase::Discarded { finished_ms: 1 }),
+        (
+            "discarded",
+            Phase::Discarded {
+                finished_ms: WallTime(1),
+            },
+        ),
     ];
     for (what, phase) in phases {
         golden.line(&format!("row/{what}"), row(phase));
@@ -269,8 +279,8 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
     golden.line(
         "queue",
         QueueRow {
-            id: 1,
-            namespace: 2,
+            id: QueueId(1),
+            namespace: NamespaceId(2),
             name: name("q"),
             totals,
         },
@@ -280,14 +290,14 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
         members: vec![4, 5],
     }];
     let meta = Meta {
-        lease_time_ms: 1,
-        wall_time_ms: 2,
+        lease_time_ms: LeaseTime(1),
+        wall_time_ms: WallTime(2),
         feature_level: 1,
         revision: 3,
         last_seq: 4,
         members_reserved_to: 5,
         reservations,
-        delay_time_ms: 0,
+        delay_time_ms: DelayTime(0),
         namespace_forgotten: 0,
     };
     golden.line("meta", meta.clone());
@@ -347,13 +357,15 @@ fn level_2(golden: &mut Golden, first: Meta) {
     };
     golden.line("2/command/create-unique", Command::CreateUnique(create));
     let key = KeyRow {
-        seq: 1,
+        seq: Seq(1),
         key: "k".into(),
     };
     golden.line("2/key", key);
     golden.line(
         "2/row/replaced",
-        row(Phase::CancelledForAnother { finished_ms: 1 }),
+        row(Phase::CancelledForAnother {
+            finished_ms: WallTime(1),
+        }),
     );
     let later = Command::Settle(vec![Settle {
         lease: lease(),
@@ -374,22 +386,34 @@ fn level_2(golden: &mut Golden, first: Meta) {
         Err(Rejection::PayloadGone { id: id("t1") }),
     ];
     golden.line("2/outcome/acted", Outcome::Acted(results));
-    golden.line("2/row/returned", row(Phase::AvailableAgain { since_ms: 1 }));
-    golden.line("2/row/delayed", row(Phase::RetryableLater { until_ms: 1 }));
+    golden.line(
+        "2/row/returned",
+        row(Phase::AvailableAgain {
+            since_ms: WallTime(1),
+        }),
+    );
+    golden.line(
+        "2/row/delayed",
+        row(Phase::RetryableLater {
+            until_ms: DelayTime(1),
+        }),
+    );
     golden.line(
         "2/row/shelved",
-        row(Phase::DiscardedWithPayload { finished_ms: 1 }),
+        row(Phase::DiscardedWithPayload {
+            finished_ms: WallTime(1),
+        }),
     );
     let (finished_ms, has_payload) = (1, true);
     let cancelled = Phase::Cancelled {
-        finished_ms,
+        finished_ms: WallTime(finished_ms),
         has_payload,
     };
     golden.line("2/row/cancelled", row(cancelled));
     golden.line("2/state", TaskState::Cancelled);
     let meta = Meta {
         feature_level: 2,
-        delay_time_ms: 6,
+        delay_time_ms: DelayTime(6),
         ..first
     };
     golden.line("2/meta", meta);
@@ -445,21 +469,21 @@ fn level_3(golden: &mut Golden) {
     golden.line("3/state", TaskState::Pending);
     golden.line("3/row/pending", row(Phase::Pending));
     let rules = RulesRow {
-        queue: 1,
+        queue: QueueId(1),
         paused: true,
         rules,
         ..RulesRow::default()
     };
     golden.line("3/rules", rules);
     let tie = TieRow {
-        seq: 1,
+        seq: Seq(1),
         group: Some("g".into()),
-        parent: Some(2),
+        parent: Some(Seq(2)),
         has_counted: true,
     };
     golden.line("3/tie", tie);
     let turn = TurnRow {
-        queue: 1,
+        queue: QueueId(1),
         group: "g".into(),
         turn: Turn {
             revision: 300,
@@ -468,7 +492,7 @@ fn level_3(golden: &mut Golden) {
     };
     golden.line("3/turn", turn);
     let parent = ParentRow {
-        seq: 1,
+        seq: Seq(1),
         children: 2,
         failed: 3,
     };
@@ -481,8 +505,8 @@ fn level_4(golden: &mut Golden) {
         text: text.into(),
     };
     let errors = ErrorsRow {
-        seq: 1,
-        errors: [error(300, "e"), error(2, "")].into(),
+        seq: Seq(1),
+        errors: [error(WallTime(300), "e"), error(WallTime(2), "")].into(),
     };
     golden.line("4/errors", errors);
 }
@@ -519,11 +543,13 @@ fn level_5(golden: &mut Golden) {
     }
     golden.line(
         "5/row/in-line",
-        row(Phase::AvailableInLine { since_ms: 300 }),
+        row(Phase::AvailableInLine {
+            since_ms: WallTime(300),
+        }),
     );
     golden.line("5/row/overdue", row(Phase::AvailableOverdue));
     let running = row::Running {
-        deadline_ms: 300,
+        deadline_ms: LeaseTime(300),
         holder: Arc::default(),
         place: 2,
     };
@@ -559,10 +585,10 @@ fn level_5(golden: &mut Golden) {
     };
     golden.line("5/command/report", Command::Report(extend, "p".into()));
     let row = DetailsRow {
-        seq: 1,
+        seq: Seq(1),
         details: *details.unwrap(),
         progress: "p".into(),
-        run_until_ms: 300,
+        run_until_ms: LeaseTime(300),
     };
     golden.line("5/row/details", row);
     access(golden);

@@ -128,15 +128,17 @@ fn tasks_whose_ids_have_the_same_hash_are_told_apart() {
     let mut kept = BTreeMap::new();
     for seq in 1..=200u64 {
         let id = id(&format!("t{seq}"));
-        ids.insert(0, &id, seq);
+        ids.insert(NamespaceId(0), &id, Seq(seq));
         kept.insert(seq, id);
     }
     let find = |ids: &Ids<_>, kept: &BTreeMap<u64, TaskId>, wanted: &TaskId| {
-        ids.find(0, wanted, |seq| (kept[&seq] == *wanted).then_some(seq))
+        ids.find(NamespaceId(0), wanted, |seq| {
+            (kept[&seq.0] == *wanted).then_some(seq.0)
+        })
     };
     for seq in (1..=200).step_by(3) {
         let gone = kept[&seq].clone();
-        ids.remove(0, &gone, seq);
+        ids.remove(NamespaceId(0), &gone, Seq(seq));
         kept.remove(&seq);
         assert_eq!(find(&ids, &kept, &gone), None);
     }

@@ -8,7 +8,9 @@ use super::command::{
 };
 use super::id::{Name, TaskId, Token};
 use super::{At, Bounds, State};
+use crate::clocks::{DelayTime, LeaseTime, WallTime};
 use crate::load::Loader;
+use crate::numbers::{NamespaceId, QueueId, Seq};
 use crate::old::answers::TaskView;
 use crate::testing::*;
 

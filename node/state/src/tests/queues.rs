@@ -118,7 +118,7 @@ fn a_rate_holds_whoever_claims_and_wakes_claims_when_it_allows_more() {
     assert_eq!(world.start("c1", 2).len(), 2);
     assert_eq!(world.start("c2", 2).len(), 1);
     assert_eq!((world.available(), world.waits_for("t4")), (0, Wait::Rate));
-    let due_ms = world.state.next_deadlines().wall_time_ms.unwrap() - world.wall_time_ms;
+    let due_ms = world.state.next_deadlines().wall_time_ms.unwrap().0 - world.wall_time_ms;
     assert_eq!(
         due_ms, 1_700,
         "a period, and the share of it in which the tasks started"
@@ -174,7 +174,7 @@ fn retries_and_attempts_are_those_of_the_queue_unless_the_task_names_its_own() {
         for (id, token) in world.start(&format!("c{attempt}"), 9) {
             world.settle(&id, token, fail()).unwrap();
         }
-        let due_ms = world.state.next_deadlines().wall_time_ms.unwrap() - world.wall_time_ms;
+        let due_ms = world.state.next_deadlines().wall_time_ms.unwrap().0 - world.wall_time_ms;
         assert!((100..=longest_ms).contains(&due_ms), "{due_ms}");
         world.pass(longest_ms);
     }
@@ -328,7 +328,7 @@ fn a_longest_wait_below_the_usual_first_one_holds() {
         world.fill(1);
         let (id, token) = world.start("c1", 1).remove(0);
         world.settle(&id, token, fail()).unwrap();
-        let due_ms = world.state.next_deadlines().wall_time_ms.unwrap() - world.wall_time_ms;
+        let due_ms = world.state.next_deadlines().wall_time_ms.unwrap().0 - world.wall_time_ms;
         assert!(due_ms >= most_ms * 10 / 11 && due_ms <= most_ms, "{due_ms}");
     }
 }

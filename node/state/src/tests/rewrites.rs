@@ -78,7 +78,7 @@ fn a_running_task_is_available_again_and_no_other_changes() {
     for (text, state) in table {
         let task = world.get(text).expect("kept");
         assert_eq!(task.state, state, "{text}");
-        let row = |tables: &super::super::tables::Tables| tables.tasks.get(task.seq).cloned();
+        let row = |tables: &super::super::tables::Tables| tables.tasks.get(Seq(task.seq)).cloned();
         let (was, is) = (row(&before), row(world.state.tables()));
         assert_eq!(was == is, text != "running", "{text}");
     }

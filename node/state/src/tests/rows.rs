@@ -22,17 +22,17 @@ fn row(seq: u64) -> TaskRow {
         content_type: "".into(),
     };
     TaskRow {
-        seq,
+        seq: Seq(seq),
         revision: 1,
-        created_ms: START_MS + seq / 3,
-        not_before_ms: 0,
+        created_ms: WallTime(START_MS + seq / 3),
+        not_before_ms: WallTime(0),
         payload_hash: [0; 16],
         hash: [0; 16],
         id: id(&format!("t{seq}")),
         texts: Arc::new(texts),
         past: None,
         lease_ms: 1,
-        queue: 0,
+        queue: QueueId(0),
         payload_bytes: 0,
         attempts_max: 1,
         priority: 0,
@@ -50,17 +50,25 @@ fn a_row_fits_into_its_piece_of_the_heap() {
 #[test]
 fn a_row_is_read_back_as_it_was() {
     let completed = Completed {
-        finished_ms: 9,
+        finished_ms: WallTime(9),
         result: b"r".to_vec().into(),
     };
     let phases = [
         Phase::Scheduled,
         Phase::Available,
-        Phase::Retryable { due_ms: 7 },
+        Phase::Retryable {
+            due_ms: WallTime(7),
+        },
         Phase::Completed(completed),
-        Phase::AvailableAgain { since_ms: 7 },
-        Phase::RetryableLater { until_ms: 7 },
-        Phase::DiscardedWithPayload { finished_ms: 7 },
+        Phase::AvailableAgain {
+            since_ms: WallTime(7),
+        },
+        Phase::RetryableLater {
+            until_ms: DelayTime(7),
+        },
+        Phase::DiscardedWithPayload {
+            finished_ms: WallTime(7),
+        },
     ];
     for phase in phases {
         for token in [0, 5] {
@@ -108,11 +116,11 @@ fn rows_whose_times_of_creation_go_back_are_no_state() {
     };
     let mut loader = Loader::new(meta, Bounds::default());
     loader
-        .row(Row::Namespace(0, name("ns")))
+        .row(Row::Namespace(NamespaceId(0), name("ns")))
         .expect("the first");
     let queue = QueueRow {
-        id: 0,
-        namespace: 0,
+        id: QueueId(0),
+        namespace: NamespaceId(0),
         name: name("q"),
         totals: Totals::default(),
     };
@@ -121,7 +129,7 @@ fn rows_whose_times_of_creation_go_back_are_no_state() {
         .expect("the first");
     let at = |seq: u64, created_ms: u64| {
         let task = TaskRow {
-            created_ms,
+            created_ms: WallTime(created_ms),
             ..row(seq)
         };
         Row::Task(Cow::Owned(task))
@@ -217,8 +225,8 @@ proptest! {
         for (revision, (step, seq)) in steps.into_iter().enumerate() {
             match step {
                 0 => copies.push((rows.clone(), plain.clone())),
-                1 => prop_assert_eq!(rows.remove(seq).map(|row| row.revision), plain.remove(&seq)),
-                _ => match rows.get_mut(seq) {
+                1 => prop_assert_eq!(rows.remove(Seq(seq)).map(|row| row.revision), plain.remove(&seq)),
+                _ => match rows.get_mut(Seq(seq)) {
                     Some(row) => {
                         Arc::make_mut(row).revision = revision as u64;
                         plain.insert(seq, revision as u64);
@@ -232,12 +240,12 @@ proptest! {
         }
         copies.push((rows, plain));
         for (rows, plain) in copies {
-            let found = rows.values().map(|row| (row.seq, row.revision));
+            let found = rows.values().map(|row| (row.seq.0, row.revision));
             prop_assert!(found.eq(plain.iter().map(|(seq, revision)| (*seq, *revision))));
             prop_assert_eq!(rows.len(), plain.len());
-            prop_assert_eq!(rows.last().map(|row| row.seq), plain.last_key_value().map(|(seq, _)| *seq));
+            prop_assert_eq!(rows.last().map(|row| row.seq.0), plain.last_key_value().map(|(seq, _)| *seq));
             for seq in 0..70 {
-                prop_assert_eq!(rows.get(seq).map(|row| row.revision), plain.get(&seq).copied());
+                prop_assert_eq!(rows.get(Seq(seq)).map(|row| row.revision), plain.get(&seq).copied());
             }
         }
     }
@@ -253,7 +261,7 @@ proptest! {
             let mut row = row(n as u64 + 1);
             row.priority = priority;
             // Between the times of the creates, or none.
-            row.not_before_ms = if not_before == 0 { 0 } else { START_MS + 5 * not_before };
+            row.not_before_ms = if not_before == 0 { WallTime(0) } else { WallTime(START_MS + 5 * not_before) };
             available.place(Way::In, &row);
             match stays {
                 true => {

@@ -158,7 +158,7 @@ fn the_default_attempts_last_longer_than_a_day() {
             }
             if state(&world, "a") == Some(TaskState::Retryable) {
                 let due_ms = world.state.next_deadlines().wall_time_ms;
-                world.wall_time_ms = due_ms.expect("the next attempt");
+                world.wall_time_ms = due_ms.expect("the next attempt").0;
                 world.tick();
             }
         }
@@ -262,7 +262,9 @@ fn nothing_waits_for_a_clock_that_was_ahead_once() {
     world.state = reload(&world.state);
     assert_eq!(
         world.state.next_deadlines().wall_time_ms,
-        Some(world.wall_time_ms + back_off_ms(1, 1).min(back_off_ms(1, 2)))
+        Some(WallTime(
+            world.wall_time_ms + back_off_ms(1, 1).min(back_off_ms(1, 2))
+        ))
     );
     world.pass(2_000);
     for text in ["failed", "crashed", "soon"] {
@@ -337,5 +339,5 @@ fn a_task_that_is_put_off_comes_later_with_all_its_attempts() {
     world.settle("a", token, fail()).expect("settled");
     let back_off_ms = back_off_ms(2, 1);
     let due_ms = world.state.next_deadlines().wall_time_ms;
-    assert_eq!(due_ms, Some(world.wall_time_ms + back_off_ms));
+    assert_eq!(due_ms, Some(WallTime(world.wall_time_ms + back_off_ms)));
 }

@@ -88,7 +88,7 @@ fn a_tick_that_two_leaders_propose_is_done_once() {
     let row = world
         .schedule(set("s", hourly("a"), first_ms))
         .expect("set");
-    assert_eq!((row.next_ms, row.last_ms), (first_ms, 0));
+    assert_eq!((row.next_ms.0, row.last_ms.0), (first_ms, 0));
     world.pass(HOUR);
     let tick = tick(&row, first_ms + HOUR);
     // The same tick comes twice in an entry, and again later.
@@ -98,7 +98,7 @@ fn a_tick_that_two_leaders_propose_is_done_once() {
     let task = world.get(&format!("s-{first_ms}")).expect("created");
     assert_eq!((task.queue, task.payload_bytes), (name("q"), 7));
     let row = world.row("s");
-    assert_eq!((row.next_ms, row.last_ms), (first_ms + HOUR, first_ms));
+    assert_eq!((row.next_ms.0, row.last_ms.0), (first_ms + HOUR, first_ms));
 }
 
 #[test]
@@ -110,7 +110,7 @@ fn a_tick_of_a_schedule_that_was_changed_or_deleted_does_nothing() {
         .expect("set");
     world.pass(HOUR);
     let now = world.schedule(set("s", hourly("b"), 1)).expect("changed");
-    assert_eq!(now.next_ms, first_ms, "the next tick stays");
+    assert_eq!(now.next_ms, WallTime(first_ms), "the next tick stays");
     world.ticks(&[tick(&seen, first_ms + HOUR)]);
     assert_eq!(world.row("s"), now);
     let (namespace, name) = (name("ns"), name("s"));
@@ -140,7 +140,7 @@ fn a_schedule_keeps_its_next_tick_unless_its_times_change() {
         ..hourly("a")
     };
     let changed = world.schedule(set("s", slower, START_MS + 9)).expect("set");
-    assert_eq!(changed.next_ms, START_MS + 9);
+    assert_eq!(changed.next_ms, WallTime(START_MS + 9));
     let paused = v1::Schedule {
         paused: true,
         ..hourly("a")
@@ -151,7 +151,7 @@ fn a_schedule_keeps_its_next_tick_unless_its_times_change() {
     world
         .schedule(set("s", hourly("a"), START_MS + 20))
         .expect("goes on");
-    assert_eq!(waits(&world), Some(START_MS + 20));
+    assert_eq!(waits(&world), Some(WallTime(START_MS + 20)));
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn a_tick_whose_id_or_unique_key_another_task_has_is_only_noted() {
     world.create("other", vec![task(&format!("s-{first_ms}"))]);
     world.ticks(&[tick(&row, first_ms + HOUR)]);
     let row = world.row("s");
-    assert_eq!((row.next_ms, row.last_ms), (first_ms + HOUR, 0));
+    assert_eq!((row.next_ms.0, row.last_ms.0), (first_ms + HOUR, 0));
 
     let unique = Unique {
         key: "k".into(),
@@ -176,7 +176,7 @@ fn a_tick_whose_id_or_unique_key_another_task_has_is_only_noted() {
     second.create.tasks[0].1 = Some(unique).into();
     world.ticks(&[second]);
     let row = world.row("s");
-    assert_eq!((row.next_ms, row.last_ms), (first_ms + 2 * HOUR, 0));
+    assert_eq!((row.next_ms.0, row.last_ms.0), (first_ms + 2 * HOUR, 0));
     assert_eq!(world.state.task_rows(), 2);
 }
 
@@ -194,9 +194,9 @@ fn a_full_store_creates_the_task_of_a_tick_once_there_is_room() {
     world.pass(HOUR);
     world.ticks(&[tick(&row, first_ms + HOUR)]);
     let waiting = world.row("s");
-    assert_eq!((waiting.next_ms, waiting.last_ms), (first_ms, 0));
+    assert_eq!((waiting.next_ms.0, waiting.last_ms.0), (first_ms, 0));
     let due = world.state.next_deadlines().schedule_ms;
-    assert_eq!(due, Some(first_ms + SCHEDULE_RETRY_MS));
+    assert_eq!(due, Some(WallTime(first_ms + SCHEDULE_RETRY_MS)));
     let token = world.claim(claim_of(&["q"], "c", 1)).remove(0).token;
     world
         .settle("0123456789", token, complete())
@@ -217,7 +217,7 @@ fn a_schedule_is_looked_at_in_time_after_a_clock_that_was_a_year_ahead() {
     world.wall_time_ms -= year;
     world.tick();
     let due = world.state.next_deadlines().schedule_ms;
-    assert_eq!(due, Some(world.wall_time_ms + HOUR));
+    assert_eq!(due, Some(WallTime(world.wall_time_ms + HOUR)));
     let looked_at = |wall_ms| world.state.due_schedules(wall_ms, 9, 9).len();
     let now_ms = world.wall_time_ms;
     assert_eq!([now_ms, now_ms + HOUR].map(looked_at), [0, 1]);
@@ -227,7 +227,7 @@ fn a_schedule_is_looked_at_in_time_after_a_clock_that_was_a_year_ahead() {
     noted.create.tasks.clear();
     world.ticks(&[noted]);
     let row = world.row("s");
-    assert_eq!((row.next_ms, row.last_ms), (now_ms + HOUR, 0));
+    assert_eq!((row.next_ms.0, row.last_ms.0), (now_ms + HOUR, 0));
 }
 
 #[test]
@@ -278,12 +278,12 @@ fn schedules_have_bounds_and_pages() {
 fn encodings_of_schedules_are_the_bytes_that_were_agreed_on() {
     let mut golden = Golden::default();
     let row = ScheduleRow {
-        namespace: 1,
+        namespace: NamespaceId(1),
         name: name("s"),
         revision: 2,
-        next_ms: 3,
-        due_ms: 4,
-        last_ms: 5,
+        next_ms: WallTime(3),
+        due_ms: DelayTime(4),
+        last_ms: WallTime(5),
         definition: Bytes::from_static(b"d"),
     };
     let set = Set {
@@ -320,7 +320,7 @@ fn the_tick_after_a_failure_brings_a_run() {
             replace: false,
         };
         let unique_tick = |row: &ScheduleRow| {
-            let mut tick = tick(row, row.next_ms + HOUR);
+            let mut tick = tick(row, row.next_ms.0 + HOUR);
             tick.create.tasks[0].1 = Some(unique.clone()).into();
             tick
         };

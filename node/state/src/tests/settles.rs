@@ -147,7 +147,7 @@ fn the_worker_may_name_the_wait_itself() {
     world.settle("a", token, action).expect("settled");
     assert_eq!(
         world.state.next_deadlines().wall_time_ms,
-        Some(START_MS + 500)
+        Some(WallTime(START_MS + 500))
     );
     world.pass(499);
     assert_eq!(world.state.available(&name("ns"), &name("q")), 0);
@@ -193,7 +193,10 @@ fn an_extend_counts_from_now_and_only_for_the_holder() {
     let token = running(&mut world);
     world.lease_time_ms += 20_000;
     assert_eq!(world.extend("a", token, 0), Ok(30_000));
-    assert_eq!(world.state.next_deadlines().lease_time_ms, Some(50_000));
+    assert_eq!(
+        world.state.next_deadlines().lease_time_ms,
+        Some(LeaseTime(50_000))
+    );
     assert_eq!(world.extend("a", token, 60_000), Ok(60_000));
     assert_eq!(
         world.extend("a", Token(1), 60_000),

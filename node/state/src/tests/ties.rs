@@ -78,7 +78,7 @@ fn a_flood_of_one_group_does_not_hold_up_another() {
 fn tasks_of_a_group_keep_its_name_once() {
     let mut world = world();
     world.group("a", 2);
-    let names = [1, 2].map(|seq| world.state.group(seq).unwrap());
+    let names = [1, 2].map(|seq| world.state.group(Seq(seq)).unwrap());
     assert!(Arc::ptr_eq(names[0], names[1]));
 }
 

@@ -287,7 +287,7 @@ async fn a_snapshot_moves_to_another_member_and_survives_its_restart() {
     assert_eq!(hash(&store), hash(&leader_store));
     assert_eq!(
         store.progress().borrow().deadlines.lease_time_ms,
-        Some(30_000)
+        Some(state::clocks::LeaseTime(30_000))
     );
 }
 

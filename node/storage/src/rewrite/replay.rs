@@ -19,6 +19,7 @@ use crate::snapshot::SnapshotHandle;
 use crate::store::Held;
 use crate::types::{Entry, LogId};
 use limits::{APPEND_BYTES_MAX, REPLAY_PLACES_MORE};
+use state::numbers::Seq;
 use state::{Bounds, State};
 
 /// Number of entries decoded at a time.
@@ -72,7 +73,8 @@ impl Replay {
         self.places.extend(fresh.map(|seq| (seq, index)));
         if self.places.len() >= 2 * self.places_kept + REPLAY_PLACES_MORE {
             let tasks = &self.held.state.tables().tasks;
-            self.places.retain(|(seq, _)| tasks.get(*seq).is_some());
+            self.places
+                .retain(|(seq, _)| tasks.get(Seq(*seq)).is_some());
             self.places_kept = self.places.len();
         }
         Ok(())

@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 
 use crate::State;
+use crate::clocks::{DelayTime, LeaseTime};
 use crate::command::{Extend, Lease, Rejection};
 use crate::id::{Key, Name, TaskId, Token};
+use crate::numbers::NamespaceId;
 use crate::record::command::Held;
 use crate::record::row::{LeaseEnd, LeaseRow, RecordRow};
 use crate::task::tie::Together;
@@ -28,7 +30,7 @@ pub struct Before<'a> {
     pub state: &'a State,
     pub namespace: &'a Name,
     /// The number that the namespace has, or will have.
-    pub number: u32,
+    pub number: NamespaceId,
     pub held: BTreeSet<&'a Key>,
     pub together: Together<'a>,
 }
@@ -95,14 +97,14 @@ impl<'a> Before<'a> {
         RecordRow::new(self.number, self.state.revision(), key.as_str(), value)
     }
 
-    pub fn end_after(&self, ttl_ms: u64) -> u64 {
+    pub fn end_after(&self, ttl_ms: u64) -> DelayTime {
         match ttl_ms {
-            0 => 0,
-            ttl_ms => self.state.tables.meta.delay_time_ms.saturating_add(ttl_ms),
+            0 => DelayTime::NONE,
+            ttl_ms => self.state.tables.meta.delay_time_ms.after(ttl_ms),
         }
     }
 
-    pub fn deadline_after(&self, lease_ms: u64) -> u64 {
-        self.state.lease_time_ms().saturating_add(lease_ms)
+    pub fn deadline_after(&self, lease_ms: u64) -> LeaseTime {
+        self.state.now().lease_time_ms.after(lease_ms)
     }
 }

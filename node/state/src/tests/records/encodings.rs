@@ -11,7 +11,7 @@ use super::*;
 use crate::testing::golden::Golden;
 
 fn record_row() -> RecordRow {
-    RecordRow::new(2, 300, "user:42", b"\0value")
+    RecordRow::new(NamespaceId(2), 300, "user:42", b"\0value")
 }
 
 fn write_row(answer: Kept) -> WriteRow {
@@ -19,7 +19,7 @@ fn write_row(answer: Kept) -> WriteRow {
         revision: 300,
         id: [1; 16],
         body_hash: [2; 16],
-        lease_time_ms: 3,
+        lease_time_ms: LeaseTime(3),
         answer,
     }
 }
@@ -145,13 +145,13 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
     golden.line("row/mark", record_row().mark(301));
     let lease = LeaseRow {
         token: 300,
-        deadline_ms: 1,
+        deadline_ms: LeaseTime(1),
         lease_ms: 2,
         holder: "me".into(),
         end: LeaseEnd::Drop,
     };
     let leased = RecordRow {
-        end_ms: 3,
+        end_ms: DelayTime(3),
         lease: Some(Box::new(lease)),
         ..record_row()
     };
@@ -173,7 +173,7 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
 fn each_table_has_its_number() {
     let rows = [
         Row::Record(Cow::Owned(record_row())),
-        Row::Forgotten(2, 300),
+        Row::Forgotten(NamespaceId(2), 300),
         Row::Write(Cow::Owned(write_row(Kept::NotDone))),
     ];
     let numbers = rows.map(|row| postcard::to_stdvec(&row).expect("plain values")[0]);

@@ -15,7 +15,7 @@ fn a_ttl_runs_on_wall_time_and_each_put_begins_it_anew() {
     world.done(vec![window.clone()]);
     assert_eq!(
         world.state.next_deadlines().wall_time_ms,
-        Some(START_MS + 1_000)
+        Some(WallTime(START_MS + 1_000))
     );
     world.lease_time_ms += 3_600_000;
     world.wall_time_ms += 600;
@@ -89,7 +89,7 @@ fn what_is_past_its_end_is_gone_before_it_is_moved_away() {
     assert_eq!(listed, (vec![world.record(&last).expect("there")], None));
     assert_eq!(world.record(&format!("p{:05}", DUE - 2)), None);
     let due = world.state.next_deadlines().wall_time_ms;
-    assert!(due.is_none_or(|due| due <= world.wall_time_ms));
+    assert!(due.is_none_or(|due| due <= WallTime(world.wall_time_ms)));
     world.tick();
     assert_eq!(world.state.record_rows(), 1);
     world.check();
@@ -102,8 +102,8 @@ fn a_store_at_rest_needs_one_entry_to_forget_its_writes() {
     world.pass(1_000);
     world.done(vec![put("b", "1")]);
     let due = world.state.next_deadlines().lease_time_ms.expect("due");
-    assert_eq!(due, 181_000);
-    world.lease_time_ms = due;
+    assert_eq!(due, LeaseTime(181_000));
+    world.lease_time_ms = due.0;
     world.tick();
     assert_eq!(world.state.tables().records.writes.len(), 0);
     assert_eq!(world.state.next_deadlines(), Default::default());
