@@ -194,11 +194,12 @@ pub fn queue_stats(response: Response) -> Answered<v1::QueueStatsResponse> {
 }
 
 pub fn list_queues(response: Response, filter: &QueueFilter) -> Answered<v1::ListQueuesResponse> {
-    let (mut page, next) = fitting!(response, Response::Queues(page, next) => (page.0, next))?;
-    if let Some(next) = next {
-        page.next_page_token = page_token::write_place(&next, filter);
-    }
-    Ok(page)
+    let (queues, next) = fitting!(response, Response::Queues(queues, next) => (queues, next))?;
+    let next = next.map(|next| page_token::write_place(&next, filter));
+    Ok(v1::ListQueuesResponse {
+        queues: queues.into_iter().map(|queue| queue.0).collect(),
+        next_page_token: next.unwrap_or_default(),
+    })
 }
 
 pub fn list_members(response: Response) -> Answered<v1::ListMembersResponse> {

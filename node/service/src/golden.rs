@@ -294,10 +294,7 @@ fn of_level_5(golden: &mut Golden) {
         revision: 2,
     };
     golden.line("5/answer/page", ok(Response::Page(page)));
-    golden.line(
-        "5/answer/queues",
-        ok(Response::Queues(Encoded::default(), None)),
-    );
+    golden.line("5/answer/queues", ok(Response::Queues(Vec::new(), None)));
     golden.line("5/answer/acquired", ok(acquired()));
 }
 

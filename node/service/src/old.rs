@@ -1,7 +1,6 @@
 //! Answers between members up to feature level 4. Those have the fields of level 1 by their positions, and from level 3
 //! on `Response::More` has the later fields beside them. Only the two ends of a forwarded request see these forms.
 
-use std::iter;
 use std::mem::take;
 
 use bytes::Bytes;
@@ -9,7 +8,7 @@ use prost::{DecodeError, Message};
 use taskstore_api::v1;
 
 use super::request::Response;
-use state::command::{Claimed, Outcome};
+use state::command::Outcome;
 use state::encoded::Encoded;
 use state::old::answers::{Counters, TaskView};
 use state::task::show::Shown;
@@ -40,16 +39,15 @@ pub(super) fn at_level(response: Response, level: u32) -> Response {
             Response::OldPage(page.with(|task| split(task, |rest| rest, &mut more)))
         }
         Response::Queue(Encoded(queue)) if level < 3 => {
-            let mut stats = queue.stats.unwrap_or_default();
-            let counters = Counters::take(&mut stats);
+            let (counters, cancelled) = Counters::take(&mut queue.stats.unwrap_or_default());
             match level {
                 ..2 => Response::OldStats(counters),
-                2.. => Response::OldCounts(counters, stats.cancelled),
+                2.. => Response::OldCounts(counters, cancelled),
             }
         }
-        Response::Queues(Encoded(page), next) => {
-            let queues = page.queues.into_iter();
-            let (queues, recent) = queues.map(|queue| split_queue(queue, &mut more)).unzip();
+        Response::Queues(queues, next) => {
+            let queues = queues.into_iter();
+            let (queues, recent) = queues.map(|queue| split_queue(queue.0, &mut more)).unzip();
             Response::OldQueues(queues, next, recent)
         }
         Response::Acquired { written, lease_ms } => {
@@ -74,46 +72,32 @@ pub(super) fn read(response: Response) -> Result<Response, DecodeError> {
         Response::More(first, more) => (*first, more),
         first => (first, Vec::new()),
     };
-    let (has_more, mut more) = (!more.is_empty(), more.into_iter());
     let stats = |counters: Counters, cancelled| {
         Response::Queue(Encoded(v1::Queue {
-            stats: Some(counters.join(v1::QueueStatsResponse {
-                cancelled,
-                ..Default::default()
-            })),
+            stats: Some(counters.join(cancelled, None)),
             ..v1::Queue::default()
         }))
     };
     Ok(match first {
         Response::OldClaimed(tasks) => {
-            let tasks = tasks.into_iter().map(|one| {
-                let rest: v1::ClaimedTask = next(&mut more)?;
-                Ok(one.with(|task| join(task, rest.task.unwrap_or_default())))
-            });
-            Response::Claimed(tasks.collect::<Result<Vec<Claimed<_>>, DecodeError>>()?)
+            let mut rest = decoded::<v1::ClaimedTask>(more)?;
+            let mut whole = |task| join(task, rest().task.unwrap_or_default());
+            Response::Claimed(tasks.into_iter().map(|one| one.with(&mut whole)).collect())
         }
-        Response::OldTask(task) => Response::Task(Box::new(join(*task, next(&mut more)?))),
+        Response::OldTask(task) => Response::Task(Box::new(join(*task, decoded(more)?()))),
         Response::OldPage(page) => {
-            let rests: Result<Vec<v1::Task>, _> = more.map(Message::decode).collect();
-            let mut rests = rests?.into_iter();
-            Response::Page(page.with(|task| join(task, rests.next().unwrap_or_default())))
+            let mut rest = decoded(more)?;
+            Response::Page(page.with(|task| join(task, rest())))
         }
         Response::OldStats(counters) => stats(counters, 0),
         Response::OldCounts(counters, cancelled) => stats(counters, cancelled),
-        Response::OldQueues(queues, place, recent) => {
-            let queues = queues
-                .into_iter()
-                .zip(recent.into_iter().chain(iter::repeat(Vec::new())));
-            let queues =
-                queues.map(|(queue, recent)| Ok(join_queue(queue, recent, next(&mut more)?)));
-            let page = v1::ListQueuesResponse {
-                queues: queues.collect::<Result<_, DecodeError>>()?,
-                ..v1::ListQueuesResponse::default()
-            };
-            Response::Queues(Encoded(page), place)
+        Response::OldQueues(queues, next, recent) => {
+            let (mut rest, mut recent) = (decoded(more)?, recent.into_iter());
+            let whole = |queue| join_queue(queue, recent.next().unwrap_or_default(), rest());
+            Response::Queues(queues.into_iter().map(whole).map(Encoded).collect(), next)
         }
-        Response::Outcome(Outcome::Written(Ok(written))) if has_more => {
-            let v1::RecordAcquired { lease_ms, .. } = next(&mut more)?;
+        Response::Outcome(Outcome::Written(Ok(written))) if !more.is_empty() => {
+            let v1::RecordAcquired { lease_ms, .. } = decoded(more)?();
             Response::Acquired { written, lease_ms }
         }
         response => response,
@@ -124,9 +108,11 @@ fn encoded(message: impl Message) -> Bytes {
     message.encode_to_vec().into()
 }
 
-/// Decodes the later fields of the next item, which may have none.
-fn next<M: Message + Default>(more: &mut impl Iterator<Item = Bytes>) -> Result<M, DecodeError> {
-    M::decode(more.next().unwrap_or_default())
+/// Returns a function that gives the later fields of one item after the other. An answer may have none.
+fn decoded<M: Message + Default>(more: Vec<Bytes>) -> Result<impl FnMut() -> M, DecodeError> {
+    let items: Result<Vec<M>, _> = more.into_iter().map(M::decode).collect();
+    let mut items = items?.into_iter();
+    Ok(move || items.next().unwrap_or_default())
 }
 
 /// `item` puts the later fields of the task into the message that its answer has for each task.
@@ -145,27 +131,16 @@ fn join((first, payload): Task, rest: v1::Task) -> Shown {
 }
 
 fn split_queue(mut queue: v1::ListedQueue, more: &mut Vec<Bytes>) -> (Queue, Vec<Sample>) {
-    let stats = queue.stats.get_or_insert_default();
-    let (counters, cancelled) = (Counters::take(stats), take(&mut stats.cancelled));
-    let first = (
-        take(&mut queue.namespace),
-        take(&mut queue.queue),
-        counters,
-        cancelled,
-    );
+    let (counters, cancelled) = Counters::take(queue.stats.get_or_insert_default());
+    let (namespace, name) = (take(&mut queue.namespace), take(&mut queue.queue));
     let recent = take(&mut queue.recent).into_iter();
+    let recent = recent.map(|mut sample| in_order(&mut sample).map(take));
     more.push(encoded(queue));
-    (
-        first,
-        recent
-            .map(|mut sample| in_order(&mut sample).map(take))
-            .collect(),
-    )
+    ((namespace, name, counters, cancelled), recent.collect())
 }
 
 fn join_queue(first: Queue, recent: Vec<Sample>, rest: v1::ListedQueue) -> v1::ListedQueue {
     let (namespace, queue, counters, cancelled) = first;
-    let stats = counters.join(rest.stats.unwrap_or_default());
     let sample = |counts: Sample| {
         let mut sample = v1::QueueSample::default();
         let places = in_order(&mut sample).into_iter().zip(counts);
@@ -175,7 +150,7 @@ fn join_queue(first: Queue, recent: Vec<Sample>, rest: v1::ListedQueue) -> v1::L
     v1::ListedQueue {
         namespace,
         queue,
-        stats: Some(v1::QueueStatsResponse { cancelled, ..stats }),
+        stats: Some(counters.join(cancelled, rest.stats)),
         recent: recent.into_iter().map(sample).collect(),
         ..rest
     }

@@ -4,7 +4,6 @@ use std::slice;
 use std::time::Instant;
 
 use bytes::Bytes;
-use taskstore_api::v1;
 
 use super::clock::now_ms;
 use super::records::get_records;
@@ -54,11 +53,10 @@ impl Service {
                 if *with_recent {
                     self.recent.fill(&mut queues);
                 }
-                let page = v1::ListQueuesResponse {
-                    queues,
-                    ..v1::ListQueuesResponse::default()
-                };
-                Ok(Response::Queues(Encoded(page), next))
+                Ok(Response::Queues(
+                    queues.into_iter().map(Encoded).collect(),
+                    next,
+                ))
             }
             Request::GetQueue { namespace, queue } | Request::QueueStats { namespace, queue } => {
                 let queue = self

@@ -221,8 +221,8 @@ pub enum Response {
     Claimed(Vec<Claimed<Shown>>),
     Task(Box<Shown>),
     Page(Page),
-    /// A page without its token, and where the next page begins.
-    Queues(Encoded<v1::ListQueuesResponse>, Option<QueuePlace>),
+    /// A page of queues, and where the next page begins.
+    Queues(Vec<Encoded<v1::ListedQueue>>, Option<QueuePlace>),
     /// A write that has only acquired a record, and what is left of the lease.
     Acquired {
         written: Written,

@@ -699,16 +699,21 @@ async fn an_acquire_that_is_sent_again_is_told_what_is_left_of_the_lease() {
         write: write(id, Vec::new(), vec![effect.clone()]),
         wait_ms: 0,
     };
-    let first = cluster.ask(leader, acquire("a")).await;
+    let follower = cluster.follower(leader);
+    let level = || {
+        cluster
+            .member(follower)
+            .store
+            .read(|state| state.feature_level())
+    };
+    cluster.until(follower, || level() == 2).await;
+    let first = cluster.ask(follower, acquire("a")).await;
     let Ok(Response::Outcome(Outcome::Written(Ok(written)))) = &first else {
         panic!("no member of level 2 can read {first:?}");
     };
     let raise = Request::Write(Command::SetLevel(3));
     cluster.ask(leader, raise).await.unwrap();
-    let follower = cluster.follower(leader);
-    let store = &cluster.member(follower).store;
-    let is_raised = || store.read(|state| state.feature_level()) == 3;
-    cluster.until(follower, is_raised).await;
+    cluster.until(follower, || level() == 3).await;
     let token = written.revision;
     // Lease time goes on with the entry of each copy.
     let again = async |n| {

@@ -5,6 +5,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use derive_more::Display;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use uuid::Uuid;
 use uuid::fmt::Hyphenated;
@@ -29,12 +30,6 @@ macro_rules! texts {
                 fmt::Debug::fmt(&self.0, f)
             }
         }
-
-        impl fmt::Display for $text {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str(&self.0)
-            }
-        }
     )+};
 }
 
@@ -42,7 +37,7 @@ texts! { Name Key }
 
 /// A namespace or queue: `[A-Za-z0-9_][A-Za-z0-9._-]{0,62}`. No name is `.` or `..`, which clients take out of
 /// paths, and none begins like an option of a command.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize, Deserialize)]
 pub struct Name(Arc<str>);
 
 impl Name {
@@ -160,7 +155,7 @@ impl fmt::Display for TaskId {
 
 /// The key of a record, unique in its namespace: 1 to 512 bytes of UTF-8 without control characters, in the order
 /// of its bytes.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize, Deserialize)]
 pub struct Key(Arc<str>);
 
 impl Key {

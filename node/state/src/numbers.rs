@@ -1,14 +1,14 @@
 //! The numbers by which rows name tasks, queues and namespaces. Each kind has a type, and is persisted as the bare number.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 macro_rules! numbers {
     ($($(#[$doc:meta])* $name:ident($bits:ty);)*) => {$(
         $(#[$doc])*
-        #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize, Deserialize)]
         pub struct $name(pub $bits);
 
         impl $name {
@@ -19,12 +19,6 @@ macro_rules! numbers {
         impl From<$name> for u64 {
             fn from(number: $name) -> u64 {
                 number.0.into()
-            }
-        }
-
-        impl fmt::Display for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                self.0.fmt(f)
             }
         }
     )*};

@@ -342,11 +342,7 @@ pub fn agree(request: &Request) -> Response {
                 namespace: "n".into(),
                 queue: "r".into(),
             });
-            let page = v1::ListQueuesResponse {
-                queues,
-                ..Default::default()
-            };
-            Response::Queues(Encoded(page), next)
+            Response::Queues(queues.into_iter().map(Encoded).collect(), next)
         }
         Request::GetQueue { .. } | Request::DeleteQueue { .. } => Response::Queue(Encoded(queue())),
         Request::ListMembers => Response::Members(vec![MemberView {

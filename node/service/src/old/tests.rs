@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::golden::{acquired, task};
+use state::command::Claimed;
 use state::id::Token;
 use state::task::carried::Carried;
 use state::task::read::Page;
@@ -139,13 +140,13 @@ fn queues_and_acquired_records_have_their_old_forms_below_level_5() {
         }],
         ..rest.clone()
     };
-    let page = v1::ListQueuesResponse {
-        queues: vec![listed],
-        ..Default::default()
-    };
     let old = vec![("ns".into(), "q".into(), counters, 14)];
     let first = Response::OldQueues(old, None, vec![vec![[1, 2, 3, 4, 5]]]);
-    is_translated(Response::Queues(Encoded(page), None), 4, more(first, rest));
+    is_translated(
+        Response::Queues(vec![Encoded(listed)], None),
+        4,
+        more(first, rest),
+    );
 
     let first = at_level(acquired(), 2);
     assert!(matches!(first, Response::Outcome(Outcome::Written(Ok(_)))));

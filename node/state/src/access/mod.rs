@@ -14,15 +14,16 @@ pub mod row;
 #[cfg(test)]
 mod tests;
 
-use std::fmt;
-
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use self::pattern::{Pattern, disjoint};
 use crate::id::{Key, Name};
 
 /// What a rule can allow. Persisted, so variants are only ever appended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize, Deserialize,
+)]
 pub enum Right {
     /// Makes tasks, also through a write.
     Create,
@@ -52,62 +53,35 @@ impl Right {
     }
 }
 
-impl fmt::Display for Right {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(self, f)
-    }
-}
-
 /// The caller, as a member has found out. Persisted, so variants are only ever appended.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize, Deserialize)]
 pub enum Caller {
     /// A pod of Kubernetes, by its account.
+    #[display("the service account {name} of {namespace}")]
     ServiceAccount { namespace: String, name: String },
     /// The name of a token in the Secret.
+    #[display("the token {_0}")]
     Token(String),
     /// The common name in a client's certificate.
+    #[display("the certificate {_0}")]
     Certificate(String),
 }
 
-impl fmt::Display for Caller {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Caller::ServiceAccount { namespace, name } => {
-                write!(f, "the service account {name} of {namespace}")
-            }
-            Caller::Token(name) => write!(f, "the token {name}"),
-            Caller::Certificate(name) => write!(f, "the certificate {name}"),
-        }
-    }
-}
-
 /// What a request touches.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Display, Serialize, Deserialize)]
 pub enum Scope {
+    #[display("queue {_1} of namespace {_0}")]
     Queue(Name, Name),
+    #[display("record {_1} of namespace {_0}")]
     Record(Name, Key),
     /// Queues or records whose names begin so. An absent namespace stands for all of them.
+    #[display("queues {_1}* of {}", _0.as_ref().map_or("any namespace".into(), |name| format!("namespace {name}")))]
     Queues(Option<Name>, String),
+    #[display("records {_1}* of namespace {_0}")]
     Records(Name, String),
     /// The store itself, such as its members. Each rule with the right will do.
+    #[display("anything in the store")]
     Store,
-}
-
-impl fmt::Display for Scope {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Scope::Queue(namespace, queue) => write!(f, "queue {queue} of namespace {namespace}"),
-            Scope::Record(namespace, key) => write!(f, "record {key} of namespace {namespace}"),
-            Scope::Queues(Some(namespace), prefix) => {
-                write!(f, "queues {prefix}* of namespace {namespace}")
-            }
-            Scope::Queues(None, prefix) => write!(f, "queues {prefix}* of any namespace"),
-            Scope::Records(namespace, prefix) => {
-                write!(f, "records {prefix}* of namespace {namespace}")
-            }
-            Scope::Store => write!(f, "anything in the store"),
-        }
-    }
 }
 
 /// A right that a caller lacks.

@@ -1,11 +1,11 @@
 //! Names with a star at the end. Of two patterns, one covers the other or they have nothing in common.
 
-use std::fmt;
-
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 /// A name, or the beginning of names.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize, Deserialize)]
+#[display("{text}{}", if *is_exact { "" } else { "*" })]
 pub struct Pattern {
     text: String,
     is_exact: bool,
@@ -71,13 +71,6 @@ impl Pattern {
             (_, true) => Some(self.clone()),
             _ => None,
         }
-    }
-}
-
-impl fmt::Display for Pattern {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)?;
-        f.write_str(if self.is_exact { "" } else { "*" })
     }
 }
 

@@ -5,7 +5,7 @@ use std::mem::take;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use taskstore_api::v1;
+use taskstore_api::v1::{self, QueueStatsResponse};
 
 use crate::command::TaskState;
 use crate::id::{Name, TaskId};
@@ -103,20 +103,22 @@ impl TaskView {
 pub struct Counters(pub [u64; 13]);
 
 impl Counters {
-    /// Takes the counters of level 1 out of those of a queue. The later ones stay.
-    pub fn take(stats: &mut v1::QueueStatsResponse) -> Counters {
-        Counters(in_order(stats).map(take))
+    /// Takes the counters of level 1 out of those of a queue, and the cancelled tasks of level 2. Later counters stay.
+    pub fn take(stats: &mut QueueStatsResponse) -> (Counters, u64) {
+        let cancelled = take(&mut stats.cancelled);
+        (Counters(in_order(stats).map(take)), cancelled)
     }
 
     /// Reverses `take`.
-    pub fn join(self, mut rest: v1::QueueStatsResponse) -> v1::QueueStatsResponse {
-        let places = in_order(&mut rest).into_iter().zip(self.0);
+    pub fn join(self, cancelled: u64, rest: Option<QueueStatsResponse>) -> QueueStatsResponse {
+        let mut stats = rest.unwrap_or_default();
+        let places = in_order(&mut stats).into_iter().zip(self.0);
         places.for_each(|(place, count)| *place = count);
-        rest
+        QueueStatsResponse { cancelled, ..stats }
     }
 }
 
-fn in_order(stats: &mut v1::QueueStatsResponse) -> [&mut u64; 13] {
+fn in_order(stats: &mut QueueStatsResponse) -> [&mut u64; 13] {
     [
         &mut stats.scheduled,
         &mut stats.available,

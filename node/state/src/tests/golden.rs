@@ -235,7 +235,7 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
         oldest_available_ms: 3,
         ..Default::default()
     };
-    golden.line("stats", Counters::take(&mut stats));
+    golden.line("stats", Counters::take(&mut stats).0);
     let running = row::Running {
         deadline_ms: LeaseTime(1),
         holder: Arc::new(row::Holder {
