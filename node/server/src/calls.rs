@@ -36,7 +36,7 @@ pub struct Calls {
     door: Arc<dyn Door>,
     metrics: Arc<Metrics>,
     callers: Arc<Callers>,
-    /// What the request shows of its caller. A store without rules does not look.
+    /// The token and certificate of the request. A store without rules does not look.
     shown: Option<Shown>,
 }
 

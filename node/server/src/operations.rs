@@ -207,8 +207,8 @@ impl<A, F: FnOnce(Response) -> Answered<A> + Send> Reply<A> for F {}
 /// A request of the protocol.
 pub trait Call: prost::Message + Name + Default + 'static {
     type Answer: prost::Message + Name;
-    /// What a caller needs on the queue or record, if the store has rules. `service/rights.rs` says where a part of a
-    /// request needs another right.
+    /// The right that a caller needs on the queue or record, if the store has rules. `service/rights.rs` says where a
+    /// part of a request needs another right.
     const RIGHT: Right;
 
     /// Returns the row of the table.

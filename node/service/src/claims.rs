@@ -281,7 +281,7 @@ impl Room {
         }
     }
 
-    /// Proposes a claim for a queue with so many tasks, which may still be on their way. Returns how many are promised
+    /// Proposes a claim for a queue with this number of tasks, which may still be on their way. Returns how many are promised
     /// to it.
     fn send(
         &mut self,

@@ -159,7 +159,7 @@ struct Clocks {
     sampled_at: Duration,
     /// Time since 1970.
     wall: Duration,
-    /// What the system clock should show. It advances with monotonic time, even while `wall` waits for a
+    /// The time that the system clock should show. It advances with monotonic time, even while `wall` waits for a
     /// system clock that was set back.
     expected: Duration,
     /// `None` while the system clock is trusted.
@@ -250,7 +250,7 @@ impl Clocks {
         };
     }
 
-    /// Returns whether the system clock has been ahead for so long that it may be right.
+    /// Returns whether the system clock has been ahead for `STEP_LASTS`, and so may be right.
     fn is_in_doubt(&self) -> bool {
         let lasts = |step: Step| self.sampled_at.saturating_sub(step.since) >= STEP_LASTS;
         self.refused.is_some_and(lasts)

@@ -25,7 +25,7 @@ const REQUEST_BYTES: usize = 2 << 10;
 const ANSWER_FRAME_BYTES: usize = 64;
 
 impl Service {
-    /// Returns the member to ask after so many refusals: the known leader, or the next member if this one is
+    /// Returns the member to ask after this number of refusals: the known leader, or the next member if this one is
     /// leaving.
     fn leader(&self, heard: Option<u64>, refusals: usize) -> Option<u64> {
         if refusals == 0 || !self.is_leaving.load(Ordering::Relaxed) {

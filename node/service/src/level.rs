@@ -1,5 +1,5 @@
-//! What starts at which feature level. The level of the store is replicated, and rises once every member
-//! knows the next one. Until then, a member of a newer version must ask nothing new of the others: a member
+//! The feature level at which each request and command starts. The level of the store is replicated, and rises once
+//! every member knows the next one. Until then, a member of a newer version must ask nothing new of the others: a member
 //! that cannot decode a command would stop.
 //!
 //! A version that changes what members do raises `FEATURE_LEVEL` and says here what starts at the new level:

@@ -107,7 +107,7 @@ pub struct Service {
     claims: Claims,
     waits: Arc<Waits>,
     peers: Arc<Peers>,
-    /// What this member tells the others about itself. The service answers only while `ready` is set.
+    /// The facts that this member tells the others about itself. The service answers only while `ready` is set.
     own: watch::Receiver<Facts>,
     rules: Rules,
     is_leaving: AtomicBool,

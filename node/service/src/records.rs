@@ -62,7 +62,7 @@ impl Service {
         by: Option<&Caller>,
         deadline: Instant,
     ) -> Result<Response, Miss> {
-        // What the caller may not touch must not make it wait.
+        // A task that the caller may not touch must not make it wait.
         let checked = self.state.read(|state| state.check_write(by, write));
         if let Err(refused) = checked {
             return Ok(Response::Outcome(Outcome::Written(Err(refused))));

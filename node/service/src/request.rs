@@ -202,7 +202,7 @@ pub enum Response {
     OldTask(Box<old::Task>),
     OldPage(Page<old::Task>),
     OldStats(Counters),
-    /// The same with the number of cancelled tasks.
+    /// The counters, and the number of cancelled tasks.
     OldCounts(Counters, u64),
     Records(Records),
     Changes(Changes),
@@ -259,7 +259,7 @@ pub struct MemberView {
     pub said: Option<MemberFacts>,
 }
 
-/// What a member says about itself.
+/// The facts that a member tells about itself.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct MemberFacts {
     pub leads: bool,

@@ -1,4 +1,4 @@
-//! What a request needs: a right, and on what. A queue or key that it names is checked before anything happens. Where it
+//! Finds the rights that a request needs. A queue or key that it names is checked before anything happens. Where it
 //! names a task or schedule by its id, or asks for a list, some queue of the namespace has to be covered here, and the
 //! state looks at the rest.
 

@@ -40,7 +40,7 @@ impl At {
     }
 }
 
-/// What happens to payload bytes. `apply` never reads one.
+/// A change to the payloads that the store holds. `apply` never reads one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PayloadEffect {
     Keep { seq: u64, payload: Bytes },
@@ -106,7 +106,7 @@ pub struct State {
     pub(super) finished_now: Vec<u64>,
     /// The token of the leases that the entry gives which is being applied. No worker can know it yet.
     pub(super) new_token: Token,
-    /// What the entry that is being applied does to payloads.
+    /// The changes to payloads of the entry that is being applied.
     pub(super) effects: Vec<PayloadEffect>,
     pub(super) scratch: Vec<u8>,
 }

@@ -19,7 +19,7 @@ macro_rules! clocks {
         pub struct $moment(pub u64);
 
         impl $moment {
-            /// Stands for no moment in a row.
+            /// The value of a row that has no such moment.
             pub const NONE: $moment = $moment(0);
 
             pub fn after(self, ms: u64) -> $moment {

@@ -1,4 +1,4 @@
-//! What the log carries and what apply answers.
+//! The commands in the log, and the outcomes of apply.
 //!
 //! An `Entry` holds commands that waited together, with the leader's two clocks. `apply` answers one `Outcome` a
 //! command, in order. Both are persisted or sent as postcard, which is positional: variants and fields are only ever
@@ -93,7 +93,7 @@ pub enum Command {
 }
 
 impl Command {
-    /// What the command does, whoever has given it.
+    /// The command without its caller.
     pub fn content(&self) -> &Command {
         match self {
             Command::Called(called) => called.command.content(),
@@ -190,7 +190,7 @@ pub enum SettleAction {
     },
     /// Back to available: no attempt, no abandonment.
     Release,
-    /// The same after a wait.
+    /// A release after a wait.
     ReleaseLater {
         delay_ms: u64,
     },
@@ -214,7 +214,7 @@ pub struct Extend {
     pub lease_ms: u64,
 }
 
-/// What people do to tasks.
+/// Runs, cancels or deletes tasks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Act {
     pub namespace: Name,
@@ -227,7 +227,7 @@ pub enum Target {
     Ids(Vec<TaskId>),
     /// All that match, up to a limit for each entry.
     Filter(Filter),
-    /// The same, of those tasks that have all these labels. From feature level 5 on.
+    /// The tasks of a filter that have all these labels. From feature level 5 on.
     Labelled(Filter, Vec<String>),
 }
 
@@ -337,7 +337,7 @@ pub struct Settled {
     pub revision: u64,
 }
 
-/// Where a task stands.
+/// The state of a task.
 ///
 /// ```text
 /// create ─▶ scheduled ─due─▶ available ─claim─▶ running ─complete─▶ completed
@@ -366,7 +366,7 @@ pub enum TaskState {
 }
 
 impl TaskState {
-    /// How many there are.
+    /// The number of states.
     pub const COUNT: usize = TaskState::Pending as usize + 1;
     pub const ALL: [TaskState; TaskState::COUNT] = [
         TaskState::Scheduled,
@@ -469,7 +469,7 @@ pub enum Rejection {
     NotAllowed(Box<Denial>),
 }
 
-/// What the store has at most so much of.
+/// A limit of the whole store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Limit {
     Tasks,
@@ -484,13 +484,13 @@ pub enum Limit {
     /// Members in one reservation.
     MembersReserved,
     MemberNumber,
-    /// For the writes of the last minutes, so this limit lifts by itself.
+    /// Bytes of the writes of the last minutes. This limit lifts by itself.
     WriteBytes,
     /// Labels, traces and the like of all tasks.
     DetailsBytes,
 }
 
-/// What an effect of a write changes.
+/// The record, task or unique key that an effect of a write changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Changed {
     Record(Key),

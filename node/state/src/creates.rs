@@ -29,7 +29,7 @@ impl<T> CreateTasks<T> {
     }
 }
 
-/// What few new tasks have.
+/// The fields that few new tasks have.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Extras {
     pub unique: Option<Unique>,

@@ -8,9 +8,9 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::row::Row;
 use super::tables::Meta;
 
-/// What stands before the bytes of `Meta`.
+/// The byte before those of `Meta`.
 const META: u8 = 1;
-/// What the number of the first table is raised to.
+/// The byte that stands for the first table.
 const TABLES_FROM: u8 = 2;
 
 /// The hash of a state whose rows come one by one, without keeping them.
@@ -30,7 +30,7 @@ impl RowsHash {
         self.sum = self.sum.wrapping_add(of(row, &mut self.scratch));
     }
 
-    /// What `State::hash` says of a state with these rows.
+    /// The `State::hash` of a state with these rows.
     pub fn sum(&self) -> u128 {
         self.sum
     }
@@ -48,7 +48,7 @@ fn encoded<T: Serialize>(value: &T, before: Vec<u8>) -> Vec<u8> {
     postcard::to_extend(value, before).expect("rows are plain values and a Vec grows")
 }
 
-/// What stands for a payload where only its identity matters.
+/// The hash by which payloads are compared.
 pub fn of_payload(payload: &[u8]) -> [u8; 16] {
     let hash = blake3::hash(payload);
     *hash

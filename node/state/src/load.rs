@@ -16,7 +16,7 @@ use super::task::row::TaskRow;
 use super::task::rules::RulesRow;
 use super::{Bounds, State};
 
-/// What about the rows does not fit.
+/// The reason why the rows of a snapshot do not fit together.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Unfit(pub String);

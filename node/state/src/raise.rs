@@ -1,4 +1,4 @@
-//! What a higher feature level changes in a state that is there already. A member that loads the state later has to come
+//! Changes to an existing state when its feature level rises. A member that loads the state later has to come
 //! to the same, so only rows and what follows from them may change.
 
 use std::sync::Arc;

@@ -96,7 +96,7 @@ impl Row<'_> {
     }
 }
 
-/// What a row says about its payload. The bytes themselves are not part of the state.
+/// The facts of a task's payload. The bytes themselves are not part of the state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PayloadFacts {
     /// The number of the task, under which the payload is kept.

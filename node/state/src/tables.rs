@@ -35,7 +35,7 @@ pub struct Tables {
     pub keys: Table<KeyRow>,
     /// The rules of those queues that have any, by queue.
     pub rules: OrdMap<QueueId, Arc<RulesRow>>,
-    /// What binds tasks to others, by their `seq`.
+    /// The groups and parents of tasks, by their `seq`.
     pub ties: Table<TieRow>,
     /// The turns of groups, by queue and group.
     pub turns: Table<TurnRow>,
@@ -53,7 +53,7 @@ pub struct Tables {
     pub access: Option<Arc<AccessRow>>,
 }
 
-/// What is there once. Persisted as `old/meta.rs` says.
+/// The clocks and counters of the whole store. Persisted as `old/meta.rs` says.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Meta {
     pub lease_time_ms: LeaseTime,
@@ -149,7 +149,7 @@ impl Tables {
         }
     }
 
-    /// What the store holds as payload of this task, until it is finished.
+    /// The facts of a task's payload, while the store holds it.
     pub fn payload(&self, seq: u64) -> Option<PayloadFacts> {
         self.tasks.get(Seq(seq))?.payload()
     }
@@ -183,7 +183,7 @@ impl Tables {
         sums.into_iter().fold(0, u128::wrapping_add)
     }
 
-    /// The same from scratch, trusting no hash kept.
+    /// Computes `hash` from the rows, trusting no hash kept.
     pub fn rehash(&self) -> u128 {
         let mut rows = RowsHash::default();
         rows.meta(&self.meta);

@@ -20,7 +20,7 @@ struct Known {
     lease_token: u64,
 }
 
-/// What all writes of one record have in common.
+/// The fields that all writes of one record have.
 struct Single {
     namespace: String,
     request_id: String,

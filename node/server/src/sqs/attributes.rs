@@ -38,7 +38,7 @@ const OF_FIFO: [(&str, [&str; 2]); 3] = [
     (SCOPE, ["queue", "messageGroup"]),
     ("FifoThroughputLimit", ["perQueue", "perMessageGroupId"]),
 ];
-/// What the store does not have. Only their absence can be asked for.
+/// Attributes that the store does not have. Only their absence can be asked for.
 const NOT_HERE: [(&str, &str); 5] = [
     ("Policy", ""),
     ("RedriveAllowPolicy", ""),

@@ -38,7 +38,7 @@ pub struct Message {
     pub body: String,
     #[serde(default, skip_serializing_if = "Attributes::is_empty")]
     pub attributes: Attributes,
-    /// What the services of Amazon add, such as the header of a trace.
+    /// Attributes that the services of Amazon add, such as the header of a trace.
     #[serde(default, skip_serializing_if = "Attributes::is_empty")]
     pub system: Attributes,
     #[serde(default, skip_serializing_if = "Option::is_none")]

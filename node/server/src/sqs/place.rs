@@ -11,10 +11,10 @@ use crate::operations::{Answered, Call};
 use limits::CLAIM_ID_BYTES_MAX;
 
 const NAMESPACE: &str = "default";
-/// Stands for this namespace in answers. Programs want twelve digits.
+/// The account that stands for `NAMESPACE` in answers. Programs want twelve digits.
 pub const ACCOUNT: &str = "123456789012";
 const REGION: &str = "us-east-1";
-/// Has the same id in each attempt of a call.
+/// The header whose id is the same in each attempt of a call.
 const INVOCATION: HeaderName = HeaderName::from_static("amz-sdk-invocation-id");
 
 /// A request, apart from its body.
@@ -22,7 +22,7 @@ pub struct Ask<'a> {
     calls: &'a Calls,
     patience: Patience,
     pub address: Address,
-    /// Is the same in each attempt of a call. Empty if the client does not say.
+    /// An id that is the same in each attempt of a call. Empty if the client does not say.
     pub invocation: String,
     /// The name of the client's program.
     pub worker: String,

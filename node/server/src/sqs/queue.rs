@@ -1,4 +1,4 @@
-//! What a queue is: a record with its attributes and tags. A queue exists as long as its record does.
+//! A queue is a record with its attributes and tags. A queue exists as long as its record does.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +10,10 @@ use super::fault::{Fault, Kind};
 use super::place::{Ask, Place};
 use crate::error::{Case, Problem};
 
-/// Begins the keys of the records.
+/// The prefix of the records of queues.
 pub const KEYS: &str = "sqs/queues/";
 
-/// What the record of a queue says, as JSON.
+/// The value of a queue's record, as JSON.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Settings {
     pub created_ms: u64,

@@ -18,7 +18,7 @@ use service::clock::now_ms;
 
 /// How long a FIFO queue takes a message with the same deduplication id for the same message, in milliseconds.
 const SAME_MS: u64 = 300_000;
-/// Begins the keys of the records that say so.
+/// The prefix of the records that remember deduplication ids.
 const SENT: &str = "sqs/sent/";
 
 #[derive(Deserialize)]

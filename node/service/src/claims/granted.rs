@@ -29,7 +29,7 @@ struct Open {
     undelivered: Vec<Claimed>,
 }
 
-/// What the caller has been told by one of the calls.
+/// The answer that the caller has got from one of the calls.
 #[derive(Default, PartialEq)]
 enum Answered {
     #[default]

@@ -144,7 +144,7 @@ impl Cron {
             match changes.next() {
                 Some(change) if change.timestamp() <= moment => {
                     offset = change.offset();
-                    // What the clock shows right after the change counts, too.
+                    // The time that the clock shows right after the change counts, too.
                     local = offset.to_datetime(change.timestamp()) - 1.second();
                 }
                 _ => return Some(moment),

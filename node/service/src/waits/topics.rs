@@ -10,7 +10,7 @@ use state::id::{Key, Name};
 
 type All<K> = Arc<Mutex<BTreeMap<K, Arc<Notify>>>>;
 
-/// What requests wait for. A topic exists while someone waits.
+/// The topics that requests wait for. A topic exists while someone waits.
 pub struct Topics<K>(All<K>);
 
 impl<K> Default for Topics<K> {

@@ -144,7 +144,7 @@ impl State {
         }
     }
 
-    /// The same for keys. Fails if the caller may read none.
+    /// The patterns of keys with this prefix that a caller may read. Fails if the caller may read none.
     pub fn keys_for(
         &self,
         caller: Option<&Caller>,

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use self::pattern::{Pattern, disjoint};
 use crate::id::{Key, Name};
 
-/// What a rule can allow. Persisted, so variants are only ever appended.
+/// A right that a rule can give. Persisted, so variants are only ever appended.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize, Deserialize,
 )]
@@ -67,7 +67,7 @@ pub enum Caller {
     Certificate(String),
 }
 
-/// What a request touches.
+/// The queues or records that a request touches.
 #[derive(Debug, Clone, PartialEq, Eq, Display, Serialize, Deserialize)]
 pub enum Scope {
     #[display("queue {_1} of namespace {_0}")]
@@ -103,7 +103,7 @@ pub struct Rule {
     pub namespaces: Vec<Name>,
 }
 
-/// What rules say of the names in a namespace.
+/// The kind of names that a pattern of a rule is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Of {
     Queues,
@@ -182,7 +182,7 @@ impl Access {
         }
     }
 
-    /// What the names that begin so have in common with those that the caller's rules name: patterns in the order of
+    /// The names with this prefix that the caller's rules cover, as patterns in the order of
     /// names, none of which covers a part of another.
     pub fn common(
         &self,

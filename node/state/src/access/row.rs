@@ -15,7 +15,7 @@ pub struct AccessRow {
     /// The audiences of which a ServiceAccount token must have one.
     pub audiences: Vec<String>,
     pub issuer: Option<Issuer>,
-    /// What was the issuer before, or had other keys, and the wall time until which it still counts.
+    /// Earlier issuers or keys, each with the wall time until which it still counts.
     pub replaced: Vec<(Issuer, u64)>,
     /// Any text. With a new one, nothing that was replaced counts any more. A row keeps the text before until an issuer
     /// comes with the new one.

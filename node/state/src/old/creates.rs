@@ -14,7 +14,7 @@ use crate::schedule::command::Tick;
 /// The first command, which says nothing of a task beside itself.
 pub type Create = CreateTasks<NewTask>;
 
-/// What a level can say of a new task beside itself.
+/// The extras of a new task that a feature level has.
 pub trait Said: DeserializeOwned + Into<Extras> {
     fn of(extras: &Extras) -> impl Serialize;
 }
@@ -53,7 +53,7 @@ impl From<Create> for CreateTasks {
     }
 }
 
-/// Reads and writes a command that can say so much of its tasks.
+/// Reads and writes a command whose tasks have the extras `T`.
 pub struct Tasks<T>(PhantomData<T>);
 
 impl<T: Said> Tasks<T> {
@@ -69,7 +69,7 @@ impl<T: Said> Tasks<T> {
     }
 }
 
-/// Reads and writes an effect that can say so much of its task.
+/// Reads and writes an effect whose task has the extras `T`.
 pub struct Task<T>(PhantomData<T>);
 
 impl<T: Said> Task<T> {

@@ -1,4 +1,4 @@
-//! What the log carries about records, and what apply and reads answer. Persisted or sent as postcard: variants
+//! The commands about records, and the answers of apply and of reads. Persisted or sent as postcard: variants
 //! and fields are only ever appended.
 
 use bytes::Bytes;
@@ -53,7 +53,7 @@ pub struct Written {
     pub revision: u64,
     /// The new value of each add, in order.
     pub added: Vec<i64>,
-    /// What stood in the way. A key without a record is not in here.
+    /// The records that stood in the way. A key without a record is not in here.
     pub found: Vec<Record>,
 }
 
@@ -68,7 +68,7 @@ pub struct Record {
     /// The holder, the token and the time left are empty or 0 while the record is free.
     pub holder: String,
     pub lease_token: u64,
-    /// What is left of the lease.
+    /// Milliseconds left of the lease.
     pub lease_ms: u64,
 }
 
@@ -86,7 +86,7 @@ pub enum Part {
     Effect(u32),
 }
 
-/// What a write would come to now.
+/// The outcome that a write would have now.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
     Done,
@@ -96,7 +96,7 @@ pub enum Verdict {
     Refused,
 }
 
-/// What is new since a revision: each changed key once, with its newest value, by revision and key.
+/// The changes since a revision: each changed key once, with its newest value, by revision and key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Changes {
     pub changes: Vec<Change>,

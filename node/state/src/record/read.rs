@@ -1,4 +1,4 @@
-//! What can be asked about records.
+//! Reads records and their changes.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -87,7 +87,7 @@ impl State {
         (records, None)
     }
 
-    /// What changed of the keys with one of these patterns after a revision, and in this revision after `after_key`, if
+    /// The changes of keys with one of these patterns after a revision, and in this revision after `after_key`, if
     /// that is given. A page may be short, even empty, while there are `more`. One change is given whatever its size.
     pub fn changes_of(
         &self,
@@ -187,7 +187,7 @@ impl State {
     }
 }
 
-/// What a record takes in an answer, about.
+/// The bytes that a record takes in an answer, about.
 pub(crate) fn answer_bytes(row: &RecordRow) -> usize {
     let holder = row.lease.as_ref().map_or(0, |lease| lease.holder.len());
     RECORD_BYTES_BESIDE + row.bytes() as usize + holder

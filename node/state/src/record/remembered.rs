@@ -81,7 +81,7 @@ fn half(id: &[u8; 16]) -> u64 {
     (u128::from_be_bytes(*id) >> 64) as u64
 }
 
-/// What a refusal counts beside its text, and a sum that was added. Whether a write is refused depends on them, so every
+/// The bytes of a refusal beside its text, and of a sum that was added. Whether a write is refused depends on them, so every
 /// release and every compiler has to count the same.
 const REFUSED_BYTES: usize = 40;
 const ADDED_BYTES: usize = 8;

@@ -33,12 +33,12 @@ pub struct LeaseRow {
     pub deadline_ms: LeaseTime,
     /// Length of the lease when it was granted.
     pub lease_ms: u64,
-    /// Only shown.
+    /// The holder's name is only shown, and gives no right.
     pub holder: Box<str>,
     pub end: LeaseEnd,
 }
 
-/// What the end of a lease does to its record. Persisted as postcard: variants are only ever appended.
+/// The fate of a record at the end of its lease. Persisted as postcard: variants are only ever appended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LeaseEnd {
     /// The record stays for the next holder.
@@ -135,7 +135,7 @@ struct Written<'a> {
     #[serde(borrow)]
     key: &'a str,
     revision: u64,
-    /// Nothing in a mark.
+    /// `None` in a mark.
     #[serde(borrow)]
     kept: Option<Kept<'a>>,
 }

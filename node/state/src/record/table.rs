@@ -1,4 +1,4 @@
-//! What the log has decided about records, in persistent maps.
+//! The rows of records, in persistent maps.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! What time does to records: leases run out, records end.
+//! Moves records as time passes: leases run out, records end.
 
 use super::row::RecordRow;
 use crate::State;

@@ -79,7 +79,7 @@ impl State {
         written
     }
 
-    /// What the write would come to now. Only apply decides; this tells a leader whether to wait.
+    /// The outcome that the write would have now. Only apply decides; this tells a leader whether to wait.
     pub fn write_would(&self, write: &Write) -> Verdict {
         if self.feature_level() < LEVEL || self.remembered(&id_of(write)).is_some() {
             return Verdict::Refused;
@@ -131,7 +131,7 @@ impl State {
         }
     }
 
-    /// What the write is to do, a step for each effect.
+    /// Checks the write, and returns a step for each effect.
     fn steps(&self, write: &Write) -> Result<Vec<Step>, Stop> {
         self.check_subjects(write)?;
         let known = self.index.namespace(&write.namespace);

@@ -1,4 +1,4 @@
-//! What the log carries about schedules. Persisted as postcard: variants and fields are only ever appended.
+//! The commands about schedules. Persisted as postcard: variants and fields are only ever appended.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -16,7 +16,7 @@ pub enum Change {
     },
     /// Ticks of different schedules.
     Tick(#[serde(with = "ticks")] Vec<Tick>),
-    /// The same from feature level 5 on.
+    /// Ticks of different schedules, from feature level 5 on.
     TickAll(Vec<Tick>),
 }
 

@@ -106,7 +106,7 @@ impl ScheduleIndex {
     }
 }
 
-/// How many of the first rows have at most so many bytes together. The first row always counts.
+/// Counts the first rows that fit into `bytes_max` together. The first row always counts.
 fn fitting<'a>(rows: impl Iterator<Item = &'a Arc<ScheduleRow>>, bytes_max: usize) -> usize {
     let mut bytes = 0;
     let rows = rows.enumerate().take_while(|(place, row)| {

@@ -1,4 +1,4 @@
-//! What people do to tasks, whoever holds them: to some by their ids, or to all that match a filter.
+//! Runs, cancels and deletes tasks, whoever holds them: some by their ids, or all that match a filter.
 
 use super::row::{Phase, TaskRow};
 use crate::State;

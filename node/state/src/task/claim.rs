@@ -121,7 +121,7 @@ impl State {
         let row: &TaskRow = self.tables.tasks.get(seq)?;
         let past = row.past();
         let (running, _) = past.phase.running()?;
-        // What is left of it: whoever claims again counts from its new request.
+        // The rest of the lease: a repeated claim counts from its new request.
         let lease_ms = running.deadline_ms.since(self.now().lease_time_ms);
         Some(Claimed {
             task: Picked {

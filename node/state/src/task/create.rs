@@ -44,7 +44,7 @@ pub enum InQueue {
     New(Name, Name),
 }
 
-/// What new tasks take together.
+/// The room that new tasks take together.
 #[derive(Debug, Default)]
 pub struct Room {
     pub tasks: u64,

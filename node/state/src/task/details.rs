@@ -1,4 +1,4 @@
-//! What few tasks have: labels, limits of time, progress, and the fields that the store only carries.
+//! The details that few tasks have: labels, limits of time, progress, and the fields that the store only carries.
 
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ pub struct Details {
 pub struct DetailsRow {
     pub seq: Seq,
     pub details: Details,
-    /// What a worker has last said about how far it is.
+    /// The progress that a worker has reported last.
     pub progress: Box<str>,
     /// When the running attempt has to be over; `NONE`: no limit.
     pub run_until_ms: LeaseTime,
@@ -183,7 +183,7 @@ impl State {
         true
     }
 
-    /// Keeps what a worker says about how far it is. A store without room for it keeps what was said before.
+    /// Keeps the progress that a worker reports. A store without room for it keeps the report before.
     pub(super) fn set_progress(&mut self, seq: Seq, progress: &str) {
         let has_room = self.tables.details.bytes() < self.bounds.details_bytes_max;
         if progress.is_empty() || !has_room {

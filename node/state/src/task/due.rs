@@ -1,4 +1,4 @@
-//! What time does to tasks: leases run out, waiting tasks are due, finished rows are old.
+//! Moves tasks as time passes: leases run out, waiting tasks are due, finished rows are old.
 
 use std::collections::BTreeSet;
 

@@ -90,7 +90,7 @@ impl State {
         errors
     }
 
-    /// What the task takes in an answer, at most; only a `full` one has payload and result.
+    /// The most bytes that the task takes in an answer; only a `full` one has payload and result.
     pub(super) fn answer_bytes(&self, row: &TaskRow, full: bool) -> u64 {
         let errors = self.tables.errors.get(&row.seq).map_or(0, |found| {
             let last = row.past().error.as_ref();

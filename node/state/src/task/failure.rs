@@ -1,7 +1,7 @@
 //! The errors that the store itself gives to tasks. From feature level 5 on the state has a code for each, and whoever
 //! shows a task makes the sentence.
 
-/// Begins each code. No error of a worker begins so.
+/// The first character of each code. No error of a worker begins with it.
 pub const MARK: char = '\0';
 
 pub(crate) const TOO_LATE: &str = "\0too late";

@@ -31,7 +31,7 @@ pub struct TurnRow {
     pub turn: Turn,
 }
 
-/// What the rules of a queue say of each of its groups.
+/// The rules of a queue for each of its groups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct GroupRule {
     pub running_max: u64,

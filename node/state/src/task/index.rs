@@ -69,7 +69,7 @@ pub(crate) struct Index {
     pub gained: BTreeSet<QueueId>,
     /// Queues whose rate lets nothing start, by the moment at which that ends.
     pub starts_again: BTreeSet<(DelayTime, QueueId)>,
-    /// What queues without rules share.
+    /// The rules of all queues that have none of their own.
     pub default_rules: Arc<Rules>,
     /// Held payloads, and kept results with the last errors.
     pub payload_bytes: u64,

@@ -42,7 +42,7 @@ pub struct Totals {
 /// Rebuilt from the rows; neither hashed nor persisted.
 pub(crate) struct QueueIndex {
     pub namespace: NamespaceId,
-    /// What the rules of the queue come to.
+    /// The rules of the queue, with defaults.
     pub rules: Arc<Rules>,
     /// Tasks without a group.
     pub available: Available,
@@ -78,7 +78,7 @@ impl ops::IndexMut<QueueId> for Vec<QueueIndex> {
 }
 
 impl QueueIndex {
-    /// Stands for a number that no queue has.
+    /// The empty index of a number that no queue has.
     pub fn none(rules: Arc<Rules>) -> QueueIndex {
         QueueIndex {
             namespace: NONE,

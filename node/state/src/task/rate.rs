@@ -10,7 +10,7 @@ use crate::State;
 use crate::clocks::DelayTime;
 use crate::numbers::QueueId;
 
-/// The period is counted in so many shares.
+/// The number of shares in which a period is counted.
 const SHARES: u64 = 16;
 /// The number of starts whose times are kept one by one. Under a greater limit, some starts count together.
 const TIMES_MAX: u64 = 128;
@@ -22,7 +22,7 @@ pub(crate) struct Rate {
     pub counts: Counts,
 }
 
-/// What has a time of its own.
+/// The unit of starts that has a time of its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Counts {
     /// A share of the period, by its beginning. All its starts count until its end is old enough, which loses up to a

@@ -1,4 +1,4 @@
-//! What can be asked of the state.
+//! Reads tasks, and sums of the state.
 
 use serde::{Deserialize, Serialize};
 

@@ -28,7 +28,7 @@ pub struct TaskRow {
     pub hash: [u8; 16],
     pub id: TaskId,
     pub texts: Arc<Texts>,
-    /// What happened since the create; nothing before the first claim.
+    /// The history since the create; `None` before the first claim.
     pub(crate) past: Option<Box<Past>>,
     pub lease_ms: u32,
     pub queue: QueueId,
@@ -111,7 +111,7 @@ pub enum Phase {
     },
     /// Available since the create, which named an earlier `not_before`.
     AvailableOverdue,
-    /// Running on a lease that was given for so many milliseconds, and not for the task's own.
+    /// Running on a lease that was given for this number of milliseconds, and not for the task's own length.
     RunningFor(Running, u32),
 }
 
@@ -299,7 +299,7 @@ impl TaskRow {
         hash
     }
 
-    /// What the store holds as payload of this task, if it still does.
+    /// The facts of the task's payload, while the store holds it.
     pub fn payload(&self) -> Option<PayloadFacts> {
         let is_gone = matches!(
             self.past().phase,
@@ -346,7 +346,7 @@ impl TaskRow {
         }
     }
 
-    /// What the task takes in an answer, at most; only a `full` one has payload and result.
+    /// The most bytes that the task takes in an answer; only a `full` one has payload and result.
     pub fn answer_bytes(&self, full: bool) -> u64 {
         let result = match &self.past().phase {
             Phase::Completed(done) => done.result.len(),

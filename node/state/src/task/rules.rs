@@ -25,7 +25,7 @@ pub struct RulesRow {
     pub starts: Starts,
 }
 
-/// What the rules of a queue come to, with the defaults for those that are not set.
+/// The rules of a queue, with the defaults for those that are not set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Rules {
     pub paused: bool,

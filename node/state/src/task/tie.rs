@@ -1,4 +1,4 @@
-//! What binds a task to others: its group, and the task that waits for it. Few tasks have such a row, so the others
+//! The ties of a task: its group, and the task that waits for it. Few tasks have such a row, so the others
 //! take no memory for it.
 
 use std::sync::Arc;
@@ -32,7 +32,7 @@ pub struct ParentRow {
     pub failed: u32,
 }
 
-/// What else the write does that creates the task.
+/// The other effects of the write that creates a task.
 #[derive(Default)]
 pub struct Together<'a> {
     /// Tasks whose leases are used together with this create. They count as running, even if the lease has run out:

@@ -61,7 +61,7 @@ pub fn claim_of(queues: &[&str], claim_id: &str, tasks_max: u32) -> Claim {
     }
 }
 
-/// The wait after so many failures in a queue without rules.
+/// The wait after this number of failures in a queue without rules.
 pub fn back_off_ms(failures: u32, seq: u64) -> u64 {
     BackOff::default().wait_ms(failures, Seq(seq))
 }

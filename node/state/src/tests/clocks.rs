@@ -1,4 +1,4 @@
-//! Time: leases on one clock, everything else on the other, so much at once and no more.
+//! Time: leases on one clock, everything else on the other, and a limit for each entry.
 
 use super::super::command::TaskState;
 use super::super::{FEATURE_LEVEL, Fatal};

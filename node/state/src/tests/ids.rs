@@ -149,7 +149,7 @@ fn tasks_whose_ids_have_the_same_hash_are_told_apart() {
     assert_eq!(ids.len(), kept.len());
 }
 
-/// Slots keep 24 bits of a hash, so among so many some are alike.
+/// Slots keep 24 bits of a hash, so among this many ids some are alike.
 #[test]
 fn every_one_of_many_tasks_is_found_by_its_id_in_its_namespace() {
     let mut world = World::new();

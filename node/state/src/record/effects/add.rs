@@ -55,7 +55,7 @@ impl EffectRule for Add {
             _ => 0,
         };
         let sum = i128::from(value) + i128::from(*by);
-        // What is above a bound that was lowered can still become less.
+        // A number above a bound that was lowered can still become less.
         if *by > 0 && max.is_some_and(|max| sum > i128::from(max)) {
             return Err(Miss::Blocked(key.clone()));
         }

@@ -1,4 +1,4 @@
-//! What a write can do: a file for each effect, and the table of them.
+//! The effects of a write: a file for each, and the table of them.
 //!
 //! A new effect on records takes a message in `records.proto`, a row in the table with the level at which it starts, and
 //! a file with its fields, the checks of what a caller asks for, and what it does.
@@ -108,7 +108,7 @@ pub trait EffectRule {
     fn check(&self, before: &Before<'_>) -> Result<Step, Miss>;
 }
 
-/// What an effect will do.
+/// The change that an effect will make.
 pub enum Step {
     /// The key gets this row. `sum` is the new value of an add.
     Record {
@@ -128,7 +128,7 @@ impl From<RecordRow> for Step {
     }
 }
 
-/// What an effect changes.
+/// The record or task that an effect changes.
 #[derive(Debug, Clone, Copy)]
 pub enum Subject<'a> {
     Record(&'a Key),
@@ -147,7 +147,7 @@ pub enum Subject<'a> {
     },
 }
 
-/// What no two effects of a write may both change.
+/// A record, task or unique key that only one effect of a write may change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Single<'a> {
     Record(&'a Key),

@@ -1,4 +1,4 @@
-//! TTLs on wall time, leases on lease time, and so many at once.
+//! TTLs on wall time, leases on lease time, and a limit for each entry.
 
 use super::*;
 
