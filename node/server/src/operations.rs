@@ -208,8 +208,8 @@ impl<A, F: FnOnce(Response) -> Answered<A> + Send> Reply<A> for F {}
 /// A request of the protocol.
 pub trait Call: prost::Message + Name + Default + 'static {
     type Answer: prost::Message + Name;
-    /// What a caller needs on the queue or record, if the store has rules. `service/rights.rs` says where a part of a
-    /// request needs another right.
+    /// The right that a caller needs on the queue or record, if the store has rules. `service/rights.rs` says where a
+    /// part of a request needs another right.
     const RIGHT: Right;
 
     /// Returns the row of the table.
@@ -309,9 +309,15 @@ fn serve<Q: Call>(
     Box::pin(async move {
         let decoded = frames::decode::<Q>(request.clone())
             .map_err(|malformed| Problem::field("message", format!("is malformed: {malformed}")))?;
-        unknown::refuse(Q::operation().request, &request)?;
+        let operation = Q::operation();
+        let carried = unknown::read(operation.request, &request)?;
         drop(request);
-        Ok(calls.call(decoded, patience).await?.encode_to_vec())
+        let (answer, carried) = calls.call(decoded, &carried, patience).await?;
+        Ok(unknown::write(
+            operation.answer,
+            answer.encode_to_vec(),
+            &carried,
+        ))
     })
 }
 

@@ -16,7 +16,7 @@ pub mod level;
 mod long_load;
 mod members;
 pub mod metrics;
-mod more;
+pub mod old;
 pub mod proposer;
 mod reads;
 pub mod recent;
@@ -107,7 +107,7 @@ pub struct Service {
     claims: Claims,
     waits: Arc<Waits>,
     peers: Arc<Peers>,
-    /// What this member tells the others about itself. The service answers only while `ready` is set.
+    /// The facts that this member tells the others about itself. The service answers only while `ready` is set.
     own: watch::Receiver<Facts>,
     rules: Rules,
     is_leaving: AtomicBool,

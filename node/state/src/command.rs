@@ -1,4 +1,4 @@
-//! What the log carries and what apply answers.
+//! The commands in the log, and the outcomes of apply.
 //!
 //! An `Entry` holds commands that waited together, with the leader's two clocks. `apply` answers one `Outcome` a
 //! command, in order. Both are persisted or sent as postcard, which is positional: variants and fields are only ever
@@ -16,6 +16,7 @@ use super::access::row::AccessRow;
 pub use super::creates::{CreateTasks, Extras, Tie, Unique};
 use super::encoded::Encoded;
 use super::id::{Key, Name, TaskId, Token};
+use super::numbers::Seq;
 pub use super::old::creates::Create;
 use super::old::creates::Tasks;
 use super::record::command::{Refused, Write, Written};
@@ -92,7 +93,7 @@ pub enum Command {
 }
 
 impl Command {
-    /// What the command does, whoever has given it.
+    /// The command without its caller.
     pub fn content(&self) -> &Command {
         match self {
             Command::Called(called) => called.command.content(),
@@ -189,7 +190,7 @@ pub enum SettleAction {
     },
     /// Back to available: no attempt, no abandonment.
     Release,
-    /// The same after a wait.
+    /// A release after a wait.
     ReleaseLater {
         delay_ms: u64,
     },
@@ -213,7 +214,7 @@ pub struct Extend {
     pub lease_ms: u64,
 }
 
-/// What people do to tasks.
+/// Runs, cancels or deletes tasks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Act {
     pub namespace: Name,
@@ -226,7 +227,7 @@ pub enum Target {
     Ids(Vec<TaskId>),
     /// All that match, up to a limit for each entry.
     Filter(Filter),
-    /// The same, of those tasks that have all these labels. From feature level 5 on.
+    /// The tasks of a filter that have all these labels. From feature level 5 on.
     Labelled(Filter, Vec<String>),
 }
 
@@ -277,6 +278,7 @@ pub struct ReserveMembers {
 pub enum Outcome {
     Done,
     Created(Vec<Result<Created, Rejection>>),
+    /// Never sent to another member, which gets `Response::Claimed` instead.
     Claimed(Vec<Claimed>),
     Settled(Vec<Result<Settled, Rejection>>),
     /// The lease now held, in milliseconds from the extend.
@@ -304,10 +306,29 @@ pub struct Created {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Claimed {
-    pub task: TaskView,
+pub struct Claimed<T = Picked> {
+    pub task: T,
     pub token: Token,
     pub lease_ms: u64,
+}
+
+impl<T> Claimed<T> {
+    /// The same lease with its task in another form.
+    pub fn with<U>(self, task: impl FnOnce(T) -> U) -> Claimed<U> {
+        Claimed {
+            task: task(self.task),
+            token: self.token,
+            lease_ms: self.lease_ms,
+        }
+    }
+}
+
+/// Names a task that a claim has got. Every member applies the claim, and only the leader makes an answer of it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Picked {
+    pub seq: Seq,
+    pub namespace: Name,
+    pub id: TaskId,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -316,7 +337,7 @@ pub struct Settled {
     pub revision: u64,
 }
 
-/// Where a task stands.
+/// The state of a task.
 ///
 /// ```text
 /// create ─▶ scheduled ─due─▶ available ─claim─▶ running ─complete─▶ completed
@@ -345,7 +366,7 @@ pub enum TaskState {
 }
 
 impl TaskState {
-    /// How many there are.
+    /// The number of states.
     pub const COUNT: usize = TaskState::Pending as usize + 1;
     pub const ALL: [TaskState; TaskState::COUNT] = [
         TaskState::Scheduled,
@@ -385,33 +406,6 @@ impl From<TaskState> for v1::TaskState {
             TaskState::Pending => v1::TaskState::Pending,
         }
     }
-}
-
-/// A task as callers see it, without its payload. `seq` is its key in the payload store.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TaskView {
-    pub seq: u64,
-    pub namespace: Name,
-    pub queue: Name,
-    pub id: TaskId,
-    pub kind: String,
-    pub content_type: String,
-    pub priority: u8,
-    pub not_before_ms: u64,
-    pub lease_ms: u64,
-    pub attempts_max: u32,
-    pub state: TaskState,
-    pub attempts: u32,
-    pub abandonments: u32,
-    pub created_ms: u64,
-    pub finished_ms: u64,
-    /// The current lease's token, or the last one's; 0 before the first claim.
-    pub token: u64,
-    pub result: Bytes,
-    pub error: String,
-    pub payload_bytes: u64,
-    pub payload_hash: [u8; 16],
-    pub revision: u64,
 }
 
 /// Why apply said no. Nothing changed. The sentences are for people, and no part of the state.
@@ -475,7 +469,7 @@ pub enum Rejection {
     NotAllowed(Box<Denial>),
 }
 
-/// What the store has at most so much of.
+/// A limit of the whole store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Limit {
     Tasks,
@@ -490,62 +484,16 @@ pub enum Limit {
     /// Members in one reservation.
     MembersReserved,
     MemberNumber,
-    /// For the writes of the last minutes, so this limit lifts by itself.
+    /// Bytes of the writes of the last minutes. This limit lifts by itself.
     WriteBytes,
     /// Labels, traces and the like of all tasks.
     DetailsBytes,
 }
 
-/// What an effect of a write changes.
+/// The record, task or unique key that an effect of a write changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Changed {
     Record(Key),
     Task(TaskId),
     UniqueKey(String),
-}
-
-/// Counters of one queue.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct QueueStats {
-    pub scheduled: u64,
-    pub available: u64,
-    pub running: u64,
-    pub retryable: u64,
-    pub completed: u64,
-    pub discarded: u64,
-    pub created_total: u64,
-    pub completed_total: u64,
-    pub failed_total: u64,
-    pub abandoned_total: u64,
-    pub discarded_total: u64,
-    pub payload_bytes: u64,
-    /// 0 when nothing is available.
-    pub oldest_available_ms: u64,
-    /// Not part of the encoding of level 1; see `Response::QueueCounts`.
-    #[serde(skip)]
-    pub cancelled: u64,
-    #[serde(skip)]
-    pub pending: u64,
-}
-
-impl From<QueueStats> for v1::QueueStatsResponse {
-    fn from(stats: QueueStats) -> v1::QueueStatsResponse {
-        v1::QueueStatsResponse {
-            scheduled: stats.scheduled,
-            available: stats.available,
-            running: stats.running,
-            retryable: stats.retryable,
-            completed: stats.completed,
-            discarded: stats.discarded,
-            created_total: stats.created_total,
-            completed_total: stats.completed_total,
-            failed_total: stats.failed_total,
-            abandoned_total: stats.abandoned_total,
-            discarded_total: stats.discarded_total,
-            payload_bytes: stats.payload_bytes,
-            oldest_available_ms: stats.oldest_available_ms,
-            cancelled: stats.cancelled,
-            pending: stats.pending,
-        }
-    }
 }

@@ -4,22 +4,14 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use taskstore_api::v1;
 
 use crate::State;
 use crate::access::{Caller, Of, Right};
-use crate::command::{QueueStats, TaskState};
+use crate::command::TaskState;
 use crate::id::Name;
+use crate::numbers::{NamespaceId, QueueId};
 use limits::{LIST_SCAN_ROWS_MAX, PAGE_SIZE_MAX};
-
-/// Sent between members as postcard: fields are only ever appended.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct QueueView {
-    pub namespace: Name,
-    pub queue: Name,
-    pub stats: QueueStats,
-    /// `stats` loses this number on its way to another member.
-    pub cancelled: u64,
-}
 
 /// Which queues a list has.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,9 +29,9 @@ pub struct QueuePlace {
     pub queue: String,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct QueuePage {
-    pub queues: Vec<QueueView>,
+    pub queues: Vec<v1::ListedQueue>,
     /// Where the next page begins. `None` at the end. A page may be short, even empty, before the end.
     pub next: Option<QueuePlace>,
 }
@@ -56,7 +48,7 @@ pub struct Survey {
 
 #[derive(Debug)]
 struct Rank {
-    id: u32,
+    id: QueueId,
     unfinished: u64,
     oldest_available_ms: u64,
 }
@@ -71,7 +63,7 @@ impl Survey {
 
     /// Chooses the queues that a person should look at, if there are more than `max`: those with the most
     /// unfinished tasks, and those whose oldest available task has waited longest, half of each.
-    pub fn choose(&mut self, max: usize) -> BTreeSet<u32> {
+    pub fn choose(&mut self, max: usize) -> BTreeSet<QueueId> {
         if self.ranks.len() <= max {
             return self.ranks.iter().map(|rank| rank.id).collect();
         }
@@ -82,7 +74,7 @@ impl Survey {
 
     /// Returns the first queues by a number. Among equals the oldest queues come first, so that idle ones do not
     /// take turns.
-    fn highest(&mut self, count: usize, by: impl Fn(&Rank) -> u64) -> BTreeSet<u32> {
+    fn highest(&mut self, count: usize, by: impl Fn(&Rank) -> u64) -> BTreeSet<QueueId> {
         let order = |rank: &Rank| (Reverse(by(rank)), rank.id);
         self.ranks.select_nth_unstable_by_key(count, order);
         self.ranks[..count].iter().map(|rank| rank.id).collect()
@@ -121,13 +113,13 @@ impl State {
             };
             for pattern in self.readable(caller, namespace, Of::Queues, &filter.prefix) {
                 let of_namespace = self.index.queues_from(id, first.max(pattern.text()));
-                let covered = |(name, _): &(&Name, u32)| pattern.covers(name.as_str());
+                let covered = |(name, _): &(&Name, QueueId)| pattern.covers(name.as_str());
                 for (queue, id) in of_namespace.take_while(covered) {
                     if queues.len() == size {
                         let next = Some(place(queue.as_str()));
                         return QueuePage { queues, next };
                     }
-                    queues.extend(self.queue_view(id, now_ms));
+                    queues.extend(self.listed_queue(id, now_ms));
                 }
             }
         }
@@ -139,7 +131,7 @@ impl State {
         &'a self,
         caller: Option<&'a Caller>,
         first: &'a str,
-    ) -> Box<dyn Iterator<Item = (&'a Name, u32)> + 'a> {
+    ) -> Box<dyn Iterator<Item = (&'a Name, NamespaceId)> + 'a> {
         let Some((row, caller)) = self.access().zip(caller) else {
             return Box::new(self.index.namespaces_from(first));
         };
@@ -164,7 +156,7 @@ impl State {
             }
             let oldest_available_ms = queue.oldest_available_ms(&self.tables.tasks, now_ms);
             survey.ranks.push(Rank {
-                id: (from + at) as u32,
+                id: QueueId((from + at) as u32),
                 unfinished: queue.unfinished(),
                 oldest_available_ms,
             });
@@ -173,21 +165,5 @@ impl State {
             counts.for_each(|(sum, count)| *sum += count);
         }
         queues.len() > STEP_QUEUES
-    }
-
-    pub fn queue_views(&self, ids: &BTreeSet<u32>, now_ms: u64) -> Vec<QueueView> {
-        let views = ids.iter().map(|id| self.queue_view(*id, now_ms));
-        views.flatten().collect()
-    }
-
-    fn queue_view(&self, id: u32, now_ms: u64) -> Option<QueueView> {
-        let (namespace, queue) = self.queue_names(id)?;
-        let stats = self.queue_stats(&namespace, &queue, now_ms)?;
-        Some(QueueView {
-            namespace,
-            queue,
-            cancelled: stats.cancelled,
-            stats,
-        })
     }
 }

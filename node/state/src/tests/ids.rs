@@ -128,15 +128,17 @@ fn tasks_whose_ids_have_the_same_hash_are_told_apart() {
     let mut kept = BTreeMap::new();
     for seq in 1..=200u64 {
         let id = id(&format!("t{seq}"));
-        ids.insert(0, &id, seq);
+        ids.insert(NamespaceId(0), &id, Seq(seq));
         kept.insert(seq, id);
     }
     let find = |ids: &Ids<_>, kept: &BTreeMap<u64, TaskId>, wanted: &TaskId| {
-        ids.find(0, wanted, |seq| (kept[&seq] == *wanted).then_some(seq))
+        ids.find(NamespaceId(0), wanted, |seq| {
+            (kept[&seq.0] == *wanted).then_some(seq.0)
+        })
     };
     for seq in (1..=200).step_by(3) {
         let gone = kept[&seq].clone();
-        ids.remove(0, &gone, seq);
+        ids.remove(NamespaceId(0), &gone, Seq(seq));
         kept.remove(&seq);
         assert_eq!(find(&ids, &kept, &gone), None);
     }
@@ -147,7 +149,7 @@ fn tasks_whose_ids_have_the_same_hash_are_told_apart() {
     assert_eq!(ids.len(), kept.len());
 }
 
-/// Slots keep 24 bits of a hash, so among so many some are alike.
+/// Slots keep 24 bits of a hash, so among this many ids some are alike.
 #[test]
 fn every_one_of_many_tasks_is_found_by_its_id_in_its_namespace() {
     let mut world = World::new();
@@ -176,7 +178,7 @@ fn every_one_of_many_tasks_is_found_by_its_id_in_its_namespace() {
     for n in 0..20_000 {
         let text = format!("t{n}");
         let other = world.state.get(&name("other"), &id(&text)).expect("there");
-        assert_eq!((other.id, &*other.kind), (id(&text), "call"));
+        assert_eq!((other.task.id, &*other.task.kind), (text.clone(), "call"));
         assert_eq!(world.get(&text).expect("there").kind, "mail");
     }
     assert_eq!(world.get("t20000"), None);
