@@ -12,7 +12,8 @@ use super::records;
 use limits::*;
 use service::request::{Here, List, ListQueues, Request};
 use state::command::{
-    Act, Action, Claim, Command, Extend, Filter, Lease, Settle, SettleAction, Target, TaskState,
+    Act, Action, Claim, Command, Extend, Filter, Lease, Selection, Settle, SettleAction, Target,
+    TaskState,
 };
 use state::id::{Name, Token};
 use state::record::command::Held;
@@ -227,14 +228,13 @@ pub fn act(request: v1::ActRequest) -> Checked<Request> {
 fn filter(filter: v1::Filter, action: Action) -> Checked<Target> {
     let at = Fields::Member("filter");
     filter.check(at)?;
-    creates::labels(at, &filter.labels)?;
-    let states = match filter.states.is_empty() && action == Action::Run {
-        true => vec![TaskState::Discarded],
-        false => task_states(&filter.states)?,
-    };
-    let matching = Filter {
+    let mut selection = selection(at, &filter.states, filter.labels)?;
+    if selection.states.is_empty() && action == Action::Run {
+        selection.states = vec![TaskState::Discarded];
+    }
+    Ok(Target::Filter(Filter {
         queue: at.name("queue", &filter.queue)?,
-        states,
+        selection,
         kind: filter.kind,
         // For the state, a task that is not finished has finished at 0.
         finished_from_ms: match filter.finished_before_ms {
@@ -243,11 +243,7 @@ fn filter(filter: v1::Filter, action: Action) -> Checked<Target> {
         },
         finished_before_ms: filter.finished_before_ms,
         after_seq: 0,
-    };
-    Ok(match filter.labels.is_empty() {
-        true => Target::Filter(matching),
-        false => Target::Labelled(matching, filter.labels),
-    })
+    }))
 }
 
 fn act_on(namespace: &str, target: Target, action: Action) -> Checked<Request> {
@@ -290,12 +286,11 @@ pub fn get(request: v1::GetRequest) -> Checked<Request> {
 
 pub fn list(request: v1::ListRequest) -> Checked<List> {
     let (namespace, queue) = place(&request.namespace, &request.queue)?;
-    let states = task_states(&request.states)?;
-    creates::labels(REQUEST, &request.labels)?;
+    let selection = selection(REQUEST, &request.states, request.labels)?;
     let mut list = List {
         namespace,
         queue,
-        states,
+        selection,
         page_size: page_size(request.page_size),
         after_seq: 0,
         with_payload: view(request.view)? == v1::View::Full,
@@ -344,7 +339,8 @@ pub fn view(view: i32) -> Checked<v1::View> {
     }
 }
 
-fn task_states(states: &[i32]) -> Checked<Vec<TaskState>> {
+fn selection(at: Fields, states: &[i32], labels: Vec<String>) -> Checked<Selection> {
+    creates::labels(at, &labels)?;
     if states.len() > TaskState::ALL.len() {
         let bound = "must name each state once at most";
         return Err(REQUEST.invalid("states", bound).into());
@@ -357,7 +353,8 @@ fn task_states(states: &[i32]) -> Checked<Vec<TaskState>> {
             at.invalid("", bound)
         })
     });
-    Ok(checked?)
+    let states = checked?;
+    Ok(Selection { states, labels })
 }
 
 #[cfg(test)]

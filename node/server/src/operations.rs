@@ -113,12 +113,9 @@ operations! {
     ListRequest -> ListResponse, Read,
         GET "/v1/namespaces/{namespace}/queues/{queue}/tasks"
         => |request, _| {
-            let (min_revision, labels) = (request.min_revision, request.labels.clone());
+            let min_revision = request.min_revision;
             let list = convert::list(request)?;
-            let read = match labels.is_empty() {
-                true => Request::List(list.clone()),
-                false => Request::ListLabelled(list.clone(), labels),
-            };
+            let read = Request::List(list.clone());
             (convert::read(read, min_revision, 0), move |response| answer::list(response, &list))
         };
     QueueStatsRequest -> QueueStatsResponse, Read,

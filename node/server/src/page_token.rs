@@ -96,7 +96,7 @@ fn check(position: &[u8], of: &[u8]) -> [u8; CHECK_BYTES] {
 
 fn of_list(list: &List) -> Vec<u8> {
     let names = [list.namespace.as_str(), "\0", list.queue.as_str(), "\0"];
-    let states = list.states.iter().map(|state| *state as u8);
+    let states = list.selection.states.iter().map(|state| *state as u8);
     names.concat().bytes().chain(states).collect()
 }
 
@@ -128,7 +128,7 @@ mod tests {
         List {
             namespace: Name::parse("n").unwrap(),
             queue: Name::parse(queue).unwrap(),
-            states,
+            selection: state::command::Selection::of_states(states),
             page_size: 10,
             after_seq: 0,
             with_payload: false,

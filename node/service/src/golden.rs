@@ -7,7 +7,7 @@ use taskstore_api::v1;
 use super::old;
 use super::request::*;
 use state::access::Caller;
-use state::command::{Claimed, Command, Outcome, Rejection, TaskState};
+use state::command::{Claimed, Command, Outcome, Rejection, Selection, TaskState};
 use state::encoded::Encoded;
 use state::id::{Key, Token};
 use state::old::answers::{Counters, TaskView};
@@ -52,7 +52,7 @@ fn requests(golden: &mut Golden) {
     let list = List {
         namespace: name("ns"),
         queue: name("q"),
-        states: vec![TaskState::Available, TaskState::Discarded],
+        selection: Selection::of_states([TaskState::Available, TaskState::Discarded]),
         page_size: 3,
         after_seq: 4,
         with_payload: true,
@@ -263,13 +263,15 @@ fn of_level_5(golden: &mut Golden) {
     let list = List {
         namespace: name("ns"),
         queue: name("q"),
-        states: Vec::new(),
+        selection: Selection {
+            states: Vec::new(),
+            labels: vec!["l".into()],
+        },
         page_size: 9,
         after_seq: 0,
         with_payload: false,
     };
-    let labelled = Request::ListLabelled(list, vec!["l".into()]);
-    golden.line("5/request/list_labelled", labelled);
+    golden.line("5/request/list_labelled", Request::List(list));
     let called = Request::ListMembers.called_by(Caller::Token("t".into()));
     golden.line("5/request/called", called);
     let ok = Ok::<Response, Error>;

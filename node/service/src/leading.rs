@@ -12,7 +12,7 @@ use raft::consensus::Role;
 use raft::transport::peers::ForwardError;
 use state::access::Caller;
 use state::access::guard::Called;
-use state::command::Command;
+use state::command::{Command, Selection};
 use state::id::Name;
 
 /// How long a request waits for a leader before its caller is told that there is none.
@@ -43,7 +43,7 @@ impl Service {
         let read = Request::List(List {
             namespace: anywhere.clone(),
             queue: anywhere,
-            states: Vec::new(),
+            selection: Selection::default(),
             page_size: 1,
             after_seq: u64::MAX,
             with_payload: false,
@@ -267,6 +267,5 @@ fn is_plain(request: &Request) -> bool {
             | Command::CreateTasks(_)
             | Command::Settle(_)
             | Command::Extend(_)
-            | Command::Report(..)
     )
 }

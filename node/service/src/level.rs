@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use super::request::{Error, Request};
 use state::command::{
-    Command, Lease, Rejection, RulesChange, SetRules, Settle, SettleAction, Target, TaskState,
+    Command, Lease, Rejection, RulesChange, SetRules, Settle, SettleAction, Target,
 };
 use state::id::{Name, TaskId};
 use storage::store::Store;
@@ -30,11 +30,9 @@ const NAMES: u32 = 2;
 pub fn of_request(request: &Request) -> u32 {
     match request {
         Request::Write(command) => of_command(command),
-        Request::List(list) if list.states.contains(&TaskState::Pending) => 3,
-        Request::List(list) if list.states.contains(&TaskState::Cancelled) => 2,
         Request::Claim { claim, .. } => of_names(&claim.namespace, &claim.queues),
         Request::Get { namespace, id, .. } => of_names(namespace, []).max(of_ids([id])),
-        Request::List(list) => of_names(&list.namespace, [&list.queue]),
+        Request::List(list) => of_names(&list.namespace, [&list.queue]).max(list.selection.level()),
         Request::QueueStats { namespace, queue } => of_names(namespace, [queue]),
         Request::WriteRecords { write, .. } => write.level(),
         Request::GetQueue { .. } => 3,
@@ -47,7 +45,7 @@ pub fn of_request(request: &Request) -> u32 {
         Request::ListSchedules(_) => 3,
         // A member that does not understand it says so, and nothing more depends on its answer.
         Request::TellTime => FIRST,
-        Request::DeleteQueue { .. } | Request::RunSchedule { .. } | Request::ListLabelled(..) => 5,
+        Request::DeleteQueue { .. } | Request::RunSchedule { .. } => 5,
         Request::Called { request, .. } => of_request(request).max(5),
     }
 }
@@ -71,9 +69,8 @@ pub fn of_command(command: &Command) -> u32 {
             ..
         }) if rules.0.ordered => 5,
         Command::Act(act) => match &act.target {
-            Target::Labelled(..) => 5,
-            Target::Filter(filter) if filter.states.contains(&TaskState::Pending) => 3,
-            _ => 2,
+            Target::Filter(filter) => filter.selection.level().max(2),
+            Target::Ids(_) => 2,
         },
         Command::CreateUnique(_) => 2,
         Command::Write(write) => write.level(),
@@ -204,7 +201,7 @@ mod tests {
             Request::List(List {
                 namespace: namespace.clone(),
                 queue: queue.clone(),
-                states: Vec::new(),
+                selection: Default::default(),
                 page_size: 1,
                 after_seq: 0,
                 with_payload: false,

@@ -39,8 +39,7 @@ impl Service {
                 }
                 Ok(Response::Task(shown))
             }
-            Request::List(list) => self.page(list, &[]).await,
-            Request::ListLabelled(list, labels) => self.page(list, labels).await,
+            Request::List(list) => self.page(list).await,
             Request::ListQueues(ListQueues {
                 filter,
                 from,
@@ -96,10 +95,10 @@ impl Service {
         }
     }
 
-    async fn page(&self, list: &List, labels: &[String]) -> Result<Response, Miss> {
+    async fn page(&self, list: &List) -> Result<Response, Miss> {
         let (place, size) = ((&list.namespace, &list.queue), list.page_size as usize);
         let (after, full) = (list.after_seq, list.with_payload);
-        let read = |state: &State| state.list(place, &list.states, labels, after, size, full);
+        let read = |state: &State| state.list(place, &list.selection, after, size, full);
         let mut page = self.state.read(read);
         if full {
             self.attach(&mut page.tasks).await?;

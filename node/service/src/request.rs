@@ -7,7 +7,7 @@ use taskstore_api::v1;
 
 use super::old;
 use state::access::Caller;
-use state::command::{Claim, Claimed, Command, Outcome, Rejection, TaskState};
+use state::command::{Claim, Claimed, Command, Outcome, Rejection, Selection};
 use state::encoded::Encoded;
 use state::id::{Key, Name, TaskId};
 use state::old::answers::Counters;
@@ -72,8 +72,6 @@ pub enum Request {
         name: Name,
         id: TaskId,
     },
-    /// A list of those tasks that have all these labels.
-    ListLabelled(List, Vec<String>),
     /// A request in which the state has to look what its caller may do.
     Called {
         by: Caller,
@@ -186,8 +184,7 @@ pub struct ChangesAfter {
 pub struct List {
     pub namespace: Name,
     pub queue: Name,
-    /// The states of the listed tasks. Empty means every state.
-    pub states: Vec<TaskState>,
+    pub selection: Selection,
     pub page_size: u32,
     /// Only tasks with a greater `seq` are listed. 0 starts at the beginning.
     pub after_seq: u64,

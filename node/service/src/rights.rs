@@ -72,9 +72,7 @@ impl Needs {
                 let queues = claim.queues.iter();
                 queues.for_each(|queue| self.queue(&claim.namespace, queue));
             }
-            Request::List(list) | Request::ListLabelled(list, _) => {
-                self.queue(&list.namespace, &list.queue);
-            }
+            Request::List(list) => self.queue(&list.namespace, &list.queue),
             Request::QueueStats { namespace, queue }
             | Request::GetQueue { namespace, queue }
             | Request::DeleteQueue {
@@ -135,9 +133,7 @@ impl Needs {
             }
             Command::Act(act) => match &act.target {
                 Target::Ids(_) => self.some_queue(right, &act.namespace),
-                Target::Filter(filter) | Target::Labelled(filter, _) => {
-                    self.queue(&act.namespace, &filter.queue);
-                }
+                Target::Filter(filter) => self.queue(&act.namespace, &filter.queue),
             },
             Command::SetRules(set) => self.queue(&set.namespace, &set.queue),
             Command::Schedule(Change::Set(set)) => {

@@ -22,7 +22,7 @@ use raft::transport::peers::Peers;
 use raft::transport::wire::Facts;
 use state::command::{
     Act, Action, Claim, Claimed, Command, Create, CreateTasks, Extras, Filter, Lease, NewTask,
-    Outcome, Rejection, Settle, SettleAction, Target,
+    Outcome, Rejection, Selection, Settle, SettleAction, Target,
 };
 use state::id::{Key, Name, TaskId, Token};
 use state::record::command::{Effect, Held};
@@ -496,7 +496,7 @@ async fn a_page_of_many_large_tasks_passes_through_a_follower() {
         let list = List {
             namespace: name("n"),
             queue: name("q"),
-            states: Vec::new(),
+            selection: Selection::default(),
             page_size: 1_000,
             after_seq,
             with_payload: true,
@@ -781,7 +781,7 @@ async fn an_action_on_many_tasks_that_ends_early_says_how_many_it_has_changed() 
     }
     let filter = Filter {
         queue: name("q"),
-        states: Vec::new(),
+        selection: Selection::default(),
         kind: String::new(),
         finished_from_ms: 0,
         finished_before_ms: 0,

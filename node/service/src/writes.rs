@@ -13,8 +13,8 @@ use raft::consensus::ProposeError;
 use state::State;
 use state::access::Caller;
 use state::command::{
-    Act, Action, Claim, Command, Filter, Outcome, Rejection, RulesChange, SetRules, Target,
-    TaskState,
+    Act, Action, Claim, Command, Filter, Outcome, Rejection, RulesChange, Selection, SetRules,
+    Target, TaskState,
 };
 use state::encoded::Encoded;
 use state::id::Name;
@@ -111,7 +111,7 @@ impl Service {
             if next_after_seq == 0 || Instant::now() + ACT_MARGIN >= deadline {
                 break;
             }
-            if let Some(filter) = act.target.filter_mut() {
+            if let Target::Filter(filter) = &mut act.target {
                 filter.after_seq = next_after_seq;
             }
         }
@@ -138,9 +138,9 @@ impl Service {
         }
         let filter = Filter {
             queue: queue.clone(),
-            states: match with_tasks {
-                true => Vec::new(),
-                false => TaskState::FINISHED.to_vec(),
+            selection: match with_tasks {
+                true => Selection::default(),
+                false => Selection::of_states(TaskState::FINISHED),
             },
             kind: String::new(),
             finished_from_ms: 0,

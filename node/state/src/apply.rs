@@ -166,7 +166,9 @@ impl State {
                 });
                 Outcome::Settled(settled.collect())
             }
-            Command::Extend(extend) => Outcome::Extended(self.extend(by, extend, "")),
+            Command::Extend(extend) => {
+                Outcome::Extended(self.extend(by, extend).map(|(_, lease_ms)| lease_ms))
+            }
             Command::ReserveMembers(reserve) => Outcome::Reserved(self.reserve_members(reserve)),
             Command::SetLevel(level) => {
                 self.raise(level);
@@ -186,7 +188,10 @@ impl State {
                 Err(refusal) => Outcome::Schedule(refusal),
             },
             Command::Report(extend, progress) => {
-                Outcome::Extended(self.extend(by, extend, &progress))
+                Outcome::Extended(self.extend(by, extend).map(|(seq, lease_ms)| {
+                    self.set_progress(seq, &progress);
+                    lease_ms
+                }))
             }
             Command::SetAccess(row) => {
                 self.set_access(row.map(|row| *row));

@@ -22,6 +22,7 @@ use super::old::creates::Tasks;
 use super::record::command::{Refused, Write, Written};
 use super::schedule::command::Change;
 use super::schedule::row::ScheduleRow;
+pub use super::task::selection::Selection;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Entry {
@@ -227,24 +228,12 @@ pub enum Target {
     Ids(Vec<TaskId>),
     /// All that match, up to a limit for each entry.
     Filter(Filter),
-    /// The tasks of a filter that have all these labels. From feature level 5 on.
-    Labelled(Filter, Vec<String>),
-}
-
-impl Target {
-    pub fn filter_mut(&mut self) -> Option<&mut Filter> {
-        match self {
-            Target::Ids(_) => None,
-            Target::Filter(filter) | Target::Labelled(filter, _) => Some(filter),
-        }
-    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Filter {
     pub queue: Name,
-    /// Empty: each state.
-    pub states: Vec<TaskState>,
+    pub selection: Selection,
     /// Empty: each kind.
     pub kind: String,
     /// 0: those that are not finished, too.

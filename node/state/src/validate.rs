@@ -50,9 +50,12 @@ pub fn each<T, U, E>(
 }
 
 impl Fields {
-    /// Returns the place of the item in its list, and 0 for the request itself.
+    /// Returns the place of the item in its list, and 0 for a message that is in no list.
     pub fn place(self) -> usize {
-        self.item.map_or(0, |(_, index)| index)
+        match self {
+            Fields::Item(_, index) => index,
+            Fields::Request | Fields::Member(_) => 0,
+        }
     }
 
     pub fn invalid(self, name: &str, bound: impl Into<String>) -> Invalid {

@@ -220,7 +220,10 @@ async fn a_list_goes_on_from_its_page_token_and_refuses_another_lists() {
         (list.after_seq, list.page_size),
         (7, PAGE_SIZE_DEFAULT as u32)
     );
-    assert_eq!(list.states, [TaskState::Running, TaskState::Available]);
+    assert_eq!(
+        list.selection.states,
+        [TaskState::Running, TaskState::Available]
+    );
     let (status, problem) = port
         .http(Method::GET, &format!("{TASKS}?page_token={token}"), "")
         .await;
@@ -345,7 +348,11 @@ async fn people_act_on_one_task_or_on_many() {
     let Target::Filter(filter) = act.target else {
         panic!()
     };
-    assert_eq!(filter.states, [TaskState::Discarded], "not every task");
+    assert_eq!(
+        filter.selection.states,
+        [TaskState::Discarded],
+        "not every task"
+    );
     for (filter, finished_from_ms) in [
         (json!({"queue": "q"}), 0),
         (json!({"queue": "q", "finished_before_ms": 9}), 1),

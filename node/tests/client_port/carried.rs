@@ -51,8 +51,7 @@ impl Door for Store {
             }
             Request::List(list) => Response::Page(world.state.list(
                 (&list.namespace, &list.queue),
-                &[],
-                &[],
+                &list.selection,
                 0,
                 9,
                 false,

@@ -286,7 +286,7 @@ pub fn agree(request: &Request) -> Response {
             lease_ms: 30_000,
         }]),
         Request::Get { .. } => Response::Task(Box::new(found("a"))),
-        Request::List(_) | Request::ListLabelled(..) => Response::Page(Page {
+        Request::List(_) => Response::Page(Page {
             tasks: vec![found("a")],
             next_after_seq: 7,
             revision: 44,

@@ -364,14 +364,17 @@ function taskRow(task) {
 
 let taskShown = {};
 
-// Fields of a new task for which the page has words of its own.
-const WORDED = ["id", "kind", "payload", "content_type", "priority", "not_before_ms", "lease_ms", "attempts_max", "group", "parent"];
-// The schemas of the fields of a new task, from the OpenAPI document.
-let described;
+// Fields of a task that the page shows in its own words, or not at all.
+const WORDED = `namespace queue id kind payload content_type priority not_before_ms lease_ms attempts_max state attempts
+  abandonments created_ms finished_ms lease_token result error payload_bytes revision group parent children children_failed
+  waits_for waits_until_ms errors worker`.split(/\s+/);
+// The schemas of the OpenAPI document.
+let schemas;
 
-// Returns the other fields that a task has from its create, as far as they are set, with names and values for people.
+// Returns the other fields of a task, as far as they are set, with names and values for people.
 async function others(task) {
-  described ??= (await ask("openapi.json")).components.schemas.NewTask.properties;
+  schemas ??= (await ask("openapi.json")).components.schemas;
+  const described = { ...schemas.Task.properties, ...schemas.NewTask.properties };
   const names = Object.keys(described).filter((name) => !WORDED.includes(name) && task[name]?.toString());
   const value = (name) => {
     if (Array.isArray(task[name])) return task[name].join(" ");
@@ -412,7 +415,6 @@ async function showTask(namespace, id) {
     Attempts: `${task.attempts} of ${task.attempts_max}`,
     Lease: age(task.lease_ms),
     Group: task.group,
-    Progress: task.progress,
     Parent: task.parent && make("a", { href: `#/tasks/${path(namespace, task.parent)}` }, task.parent),
     Children: children(task),
     Payload: `${number(task.payload_bytes)} bytes ${task.content_type}${isGone ? " (no longer kept)" : ""}`,

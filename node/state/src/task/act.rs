@@ -102,9 +102,9 @@ fn plan(row: &TaskRow, action: Action) -> Result<ActPlan, Rejection> {
 }
 
 impl Filter {
-    fn matches(&self, row: &TaskRow) -> bool {
+    fn matches(&self, row: &TaskRow, state: &State) -> bool {
         let finished_ms = row.finished_ms().map_or(0, |finished| finished.0);
-        (self.states.is_empty() || self.states.contains(&row.state()))
+        self.selection.takes(row, state)
             && (self.kind.is_empty() || *self.kind == *row.texts.kind)
             && finished_ms >= self.finished_from_ms
             && (self.finished_before_ms == 0 || finished_ms < self.finished_before_ms)
@@ -122,10 +122,7 @@ impl State {
                 });
                 Outcome::Acted(acted.collect())
             }
-            Target::Filter(filter) => self.act_on_all(namespace, &filter, &[], action),
-            Target::Labelled(filter, labels) => {
-                self.act_on_all(namespace, &filter, &labels, action)
-            }
+            Target::Filter(filter) => self.act_on_all(namespace, &filter, action),
         }
     }
 
@@ -140,14 +137,8 @@ impl State {
         Ok(plan(row, action)?.act(self))
     }
 
-    fn act_on_all(
-        &mut self,
-        namespace: &Name,
-        filter: &Filter,
-        labels: &[String],
-        action: Action,
-    ) -> Outcome {
-        let (plans, next_after_seq) = self.plan_all(namespace, filter, labels, action);
+    fn act_on_all(&mut self, namespace: &Name, filter: &Filter, action: Action) -> Outcome {
+        let (plans, next_after_seq) = self.plan_all(namespace, filter, action);
         let tasks = plans.len() as u64;
         for plan in plans {
             plan.act(self);
@@ -159,13 +150,7 @@ impl State {
     }
 
     /// Looks at the tasks of a queue in the order of their creation. Those that stand as wanted are left out.
-    fn plan_all(
-        &self,
-        namespace: &Name,
-        filter: &Filter,
-        labels: &[String],
-        action: Action,
-    ) -> (Vec<ActPlan>, u64) {
+    fn plan_all(&self, namespace: &Name, filter: &Filter, action: Action) -> (Vec<ActPlan>, u64) {
         let mut plans = Vec::new();
         let Some(queue) = self.queue_id(namespace, &filter.queue) else {
             return (plans, 0);
@@ -177,7 +162,7 @@ impl State {
                 return (plans, last);
             }
             let row = self.tables.tasks.get(seq);
-            let wanted = row.filter(|row| filter.matches(row) && self.has_labels(seq, labels));
+            let wanted = row.filter(|row| filter.matches(row, self));
             match wanted.map(|row| plan(row, action)) {
                 None | Some(Err(_) | Ok(ActPlan::Stands(_))) => {}
                 Some(Ok(plan)) => plans.push(plan),

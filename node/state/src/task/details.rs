@@ -184,7 +184,7 @@ impl State {
     }
 
     /// Keeps the progress that a worker reports. A store without room for it keeps the report before.
-    pub(super) fn set_progress(&mut self, seq: Seq, progress: &str) {
+    pub(crate) fn set_progress(&mut self, seq: Seq, progress: &str) {
         let has_room = self.tables.details.bytes() < self.bounds.details_bytes_max;
         if progress.is_empty() || !has_room {
             return;

@@ -22,6 +22,7 @@ mod results;
 pub mod row;
 pub mod rows;
 pub mod rules;
+pub mod selection;
 pub(super) mod seqs;
 pub(super) mod settle;
 pub mod show;

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::row::TaskRow;
 use super::show::Shown;
 use crate::State;
-use crate::command::TaskState;
+use crate::command::Selection;
 use crate::id::{Name, TaskId};
 use crate::numbers::{QueueId, Seq};
 use limits::{ANSWER_BYTES_MAX, LIST_SCAN_ROWS_MAX, PAGE_SIZE_MAX};
@@ -96,13 +96,11 @@ impl State {
         self.index.task(&self.tables.tasks, namespace, id)
     }
 
-    /// Tasks of a queue by `seq`, in these states and with all these labels; no state means each. Only a `full` page has
-    /// results, and leaves room for payloads.
+    /// Returns the selected tasks of a queue by `seq`. Only a `full` page has results, and leaves room for payloads.
     pub fn list(
         &self,
         (namespace, queue): (&Name, &Name),
-        states: &[TaskState],
-        labels: &[String],
+        selection: &Selection,
         after_seq: u64,
         size: usize,
         full: bool,
@@ -125,8 +123,7 @@ impl State {
                 return page;
             }
             if let Some(row) = self.tables.tasks.get(seq)
-                && (states.is_empty() || states.contains(&row.state()))
-                && self.has_labels(seq, labels)
+                && selection.takes(row, self)
             {
                 bytes += self.answer_bytes(row, full);
                 if bytes > ANSWER_BYTES_MAX as u64 && !page.tasks.is_empty() {

@@ -166,18 +166,16 @@ impl Extend {
 }
 
 impl State {
-    /// Extends a lease. Its worker may say how far it is.
+    /// Extends a lease. Returns its task, and its length in milliseconds.
     pub(crate) fn extend(
         &mut self,
         by: Option<&Caller>,
         extend: Extend,
-        progress: &str,
-    ) -> Result<u64, Rejection> {
+    ) -> Result<(Seq, u64), Rejection> {
         let Lease { namespace, id, .. } = &extend.lease;
         self.check_task(by, Right::Work, namespace, id)?;
         let plan = extend.check(self)?;
-        self.set_progress(plan.seq, progress);
-        Ok(Extend::act(self, plan))
+        Ok((plan.seq, Extend::act(self, plan)))
     }
 
     fn leased(&self, lease: &Lease) -> Result<&TaskRow, Rejection> {

@@ -2,6 +2,7 @@
 
 use super::super::command::{Filter, Rejection, TaskState};
 use super::*;
+use crate::command::Selection;
 
 fn running() -> (World, Token) {
     let mut world = World::at_level_2(Bounds::default());
@@ -119,7 +120,7 @@ fn all_failures_of_a_day_run_again_so_many_in_one_entry() {
     }
     let failures = Filter {
         queue: name("q"),
-        states: vec![TaskState::Discarded],
+        selection: Selection::of_states([TaskState::Discarded]),
         kind: "mail".into(),
         finished_from_ms: START_MS + 1,
         finished_before_ms: 0,
@@ -136,7 +137,7 @@ fn all_failures_of_a_day_run_again_so_many_in_one_entry() {
     };
     assert_eq!(act_on_all(&mut world, first, Action::Delete), [2, 1]);
     let all = Filter {
-        states: Vec::new(),
+        selection: Selection::default(),
         kind: String::new(),
         finished_from_ms: 0,
         ..failures

@@ -4,7 +4,7 @@ use prost::Message;
 use taskstore_api::v1;
 
 use super::*;
-use crate::command::{Extras, Filter, SetRules, TaskState};
+use crate::command::{Extras, Filter, Selection, SetRules, TaskState};
 use crate::encoded::Encoded;
 
 fn world() -> World {
@@ -74,11 +74,14 @@ fn tasks_are_listed_and_cancelled_by_their_labels() {
     create(&mut world, "a", labelled(&["x", "y"]), "");
     create(&mut world, "b", labelled(&["x"]), "");
     world.create("q", vec![task("c")]);
+    let with = |labels: &[&str]| Selection {
+        labels: labels.iter().map(|label| label.to_string()).collect(),
+        ..Selection::default()
+    };
     let list = |world: &World, labels: &[&str]| {
-        let labels: Vec<String> = labels.iter().map(|label| label.to_string()).collect();
         let page = world
             .state
-            .list((&name("ns"), &name("q")), &[], &labels, 0, 9, false);
+            .list((&name("ns"), &name("q")), &with(labels), 0, 9, false);
         page.tasks
             .iter()
             .map(|shown| shown.task.id.clone())
@@ -89,7 +92,7 @@ fn tasks_are_listed_and_cancelled_by_their_labels() {
     assert_eq!(list(&world, &["x", "y"]), ["a"]);
     let filter = Filter {
         queue: name("q"),
-        states: Vec::new(),
+        selection: with(&["y"]),
         kind: String::new(),
         finished_from_ms: 0,
         finished_before_ms: 0,
@@ -97,7 +100,7 @@ fn tasks_are_listed_and_cancelled_by_their_labels() {
     };
     let cancel = Act {
         namespace: name("ns"),
-        target: Target::Labelled(filter, vec!["y".into()]),
+        target: Target::Filter(filter),
         action: Action::Cancel,
     };
     let outcome = world.one(Command::Act(cancel));

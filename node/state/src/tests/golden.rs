@@ -1,6 +1,7 @@
 //! The bytes of everything the log carries and a snapshot keeps. A difference here means that members of
 //! two versions would not understand each other: append, raise the feature level, never edit a line.
 
+use crate::command::Selection;
 use std::sync::Arc;
 
 use taskstore_api::v1;
@@ -324,7 +325,7 @@ fn level_2(golden: &mut Golden, first: Meta) {
     }
     let filter = Filter {
         queue: name("q"),
-        states: vec![TaskState::Discarded],
+        selection: Selection::of_states([TaskState::Discarded]),
         kind: "mail".into(),
         finished_from_ms: 1,
         finished_before_ms: 2,

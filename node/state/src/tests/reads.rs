@@ -3,6 +3,7 @@
 use super::super::command::TaskState;
 use super::super::task::queues::{QueueFilter, QueuePlace, Survey};
 use super::*;
+use crate::command::Selection;
 use limits::ANSWER_BYTES_MAX;
 
 #[test]
@@ -12,9 +13,13 @@ fn pages_walk_a_queue_by_sequence() {
     world.create("p", vec![task("other")]);
     let (mut after, mut seen) = (0, Vec::new());
     loop {
-        let page = world
-            .state
-            .list((&name("ns"), &name("q")), &[], &[], after, 3, false);
+        let page = world.state.list(
+            (&name("ns"), &name("q")),
+            &Selection::default(),
+            after,
+            3,
+            false,
+        );
         seen.extend(page.tasks.iter().map(|shown| shown.task.id.clone()));
         after = page.next_after_seq;
         if after == 0 {
@@ -31,8 +36,7 @@ fn a_list_can_be_narrowed_to_states() {
     world.claim(claim_of(&["q"], "c", 2));
     let page = world.state.list(
         (&name("ns"), &name("q")),
-        &[TaskState::Running],
-        &[],
+        &Selection::of_states([TaskState::Running]),
         0,
         9,
         false,
@@ -48,7 +52,13 @@ fn a_list_can_be_narrowed_to_states() {
     assert!(
         world
             .state
-            .list((&name("ns"), &name("none")), &[], &[], 0, 9, false)
+            .list(
+                (&name("ns"), &name("none")),
+                &Selection::default(),
+                0,
+                9,
+                false
+            )
             .tasks
             .is_empty()
     );
@@ -88,9 +98,13 @@ fn a_page_ends_before_its_bytes_are_more_than_an_answer_holds() {
     };
     world.create("q", (0..90).map(large).collect());
     let list = |after, full| {
-        world
-            .state
-            .list((&name("ns"), &name("q")), &[], &[], after, 1_000, full)
+        world.state.list(
+            (&name("ns"), &name("q")),
+            &Selection::default(),
+            after,
+            1_000,
+            full,
+        )
     };
     assert_eq!(
         list(0, false).tasks.len(),
@@ -118,9 +132,10 @@ fn only_full_pages_have_results() {
     let token = world.claim(claim_of(&["q"], "c", 1))[0].token;
     world.settle("a", token, complete()).unwrap();
     let result = |full| {
-        let mut page = world
-            .state
-            .list((&name("ns"), &name("q")), &[], &[], 0, 9, full);
+        let mut page =
+            world
+                .state
+                .list((&name("ns"), &name("q")), &Selection::default(), 0, 9, full);
         page.tasks.remove(0).task.result
     };
     assert_eq!(result(true), "fine");

@@ -5,7 +5,7 @@ use prost::Message;
 use taskstore_api::v1;
 
 use super::*;
-use crate::command::{Extras, ReserveMembers, RulesChange, SetRules, Tie};
+use crate::command::{Extras, ReserveMembers, RulesChange, Selection, SetRules, Tie};
 use crate::encoded::Encoded;
 use crate::record::command::{Condition, Effect, Held, Write};
 use crate::record::effects::{
@@ -293,13 +293,13 @@ impl Player {
         let target = match self.below(6) {
             0 => Target::Filter(Filter {
                 queue: self.queue(),
-                states: self.some(2, |player| {
+                selection: Selection::of_states(self.some(2, |player| {
                     player.one_of(&[
                         TaskState::Discarded,
                         TaskState::Cancelled,
                         TaskState::Available,
                     ])
-                }),
+                })),
                 kind: self.one_of(&["", "k"]).into(),
                 finished_from_ms: self.one_of(&[0, world.wall_time_ms - 20_000]),
                 finished_before_ms: 0,
