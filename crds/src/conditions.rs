@@ -442,6 +442,12 @@ pub fn get(conditions: &[Condition], kind: ConditionType) -> Option<&Condition> 
     conditions.iter().find(|known| known.type_ == kind.as_str())
 }
 
+/// Returns the message of a condition, if the condition has this reason.
+pub fn message(conditions: &[Condition], kind: ConditionType, reason: Reason) -> Option<&str> {
+    let known = get(conditions, kind).filter(|known| known.reason == reason.as_str())?;
+    Some(&known.message)
+}
+
 /// Whether a condition exists and is `True`.
 pub fn is_true(conditions: &[Condition], kind: ConditionType) -> bool {
     get(conditions, kind).is_some_and(|known| known.status == State::True.as_str())

@@ -10,6 +10,7 @@
 //! backup.rs   one backup                             restore.rs     restores a cluster from a backup
 //! backup_policy.rs  when backups are made            schedule.rs    when the next backup is due
 //! service.rs  the Service for clients                access.rs      who may do what
+//! job.rs      each job's steps, with their data      operation.rs   the job in flight, in status
 //! ```
 //!
 //! This crate is pure: it has no async code, clock, randomness or Kubernetes client. The operator, the chart and
@@ -30,7 +31,9 @@ pub mod cluster;
 pub mod conditions;
 pub mod destination;
 pub mod duration;
+pub mod job;
 pub mod names;
+mod operation;
 pub mod quantity;
 pub mod restore;
 pub mod schedule;

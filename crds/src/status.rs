@@ -3,13 +3,19 @@
 //! The operator also relies on `identity` and `operation`: it writes them before it acts, guarded by the object's
 //! resourceVersion, so that the next operator can continue where one has died.
 
+use std::collections::BTreeSet;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::destination::Lineage;
 use crate::names::MemberId;
+use crate::operation::{self, StoredOperation};
 use crate::restore::RestoreUpto;
+
+pub use crate::job::{OperationKind, Step};
+pub use crate::operation::Operation;
 
 /// What the operator last observed and did.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -39,6 +45,8 @@ pub struct TaskStoreClusterStatus {
     pub feature_level: Option<u32>,
     /// The operation in flight; absent when there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "operation::read")]
+    #[schemars(with = "Option<StoredOperation>")]
     pub operation: Option<Operation>,
     /// When the latest replacements of lost members began, oldest first. `replacement.maxPerHour` counts them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -99,24 +107,48 @@ pub struct Identity {
     pub initialized: bool,
 }
 
+impl Identity {
+    pub fn lineage(&self) -> Lineage {
+        Lineage {
+            cluster_id: self.cluster_id.clone(),
+            incarnation: self.incarnation,
+        }
+    }
+}
+
 /// A committed Raft configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Membership {
     /// Members that vote, ordered by id.
     #[serde(default)]
-    #[schemars(length(max = 16))]
-    pub voters: Vec<MemberId>,
+    #[schemars(with = "Vec<MemberId>", length(max = 16))]
+    pub voters: BTreeSet<MemberId>,
     /// Members that receive the log and do not vote, ordered by id.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 16))]
-    pub learners: Vec<MemberId>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    #[schemars(with = "Vec<MemberId>", length(max = 16))]
+    pub learners: BTreeSet<MemberId>,
     /// The outgoing voter set during a joint change; empty otherwise.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 16))]
-    pub joint: Vec<MemberId>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    #[schemars(with = "Vec<MemberId>", length(max = 16))]
+    pub joint: BTreeSet<MemberId>,
     /// Log position of this configuration; the next change is guarded by it.
     pub log_id: LogId,
+}
+
+impl Membership {
+    pub fn contains(&self, member: MemberId) -> bool {
+        let sets = [&self.voters, &self.joint, &self.learners];
+        sets.iter().any(|set| set.contains(&member))
+    }
+
+    pub fn is_joint(&self) -> bool {
+        !self.joint.is_empty()
+    }
+
+    pub fn members(&self) -> BTreeSet<MemberId> {
+        &(&self.voters | &self.joint) | &self.learners
+    }
 }
 
 #[derive(
@@ -193,103 +225,6 @@ pub enum Health {
     TooOld,
     /// The member found an empty directory instead of a formatted volume.
     Blank,
-}
-
-/// An operation in flight. A cluster has at most one.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct Operation {
-    /// Id of the operation. Member numbers are reserved under it, so a retry gets the same numbers again.
-    #[schemars(length(max = 64))]
-    pub id: String,
-    /// Kind of operation: Bootstrap, Adopt, ScaleOut, ScaleIn, Replace, Rollout, Recover, Restore,
-    /// RestoreInPlace or RecoverClaims.
-    pub kind: OperationKind,
-    /// The current step; the condition Progressing says what it waits for.
-    pub step: Step,
-    /// The members that are added or removed; in a rollout, the one being restarted.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 16))]
-    pub members: Vec<MemberId>,
-    /// In a Replace, the member that is replaced, because it is lost or shares its node with another voter.
-    /// In a Recover or RecoverClaims, the member whose volume the new member takes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub replaces: Option<MemberId>,
-    /// In a RestoreInPlace, the UID of the TaskStoreRestore that has ordered it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 36))]
-    pub restore_uid: Option<String>,
-    /// When the operation was first recorded; a new operator does not reset it.
-    pub started_at: Time,
-    /// When the condition Progressing reports the operation as overdue. The operation still continues.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub deadline: Option<Time>,
-}
-
-impl Operation {
-    /// Returns the UID of the TaskStoreRestore that has ordered this operation. Operators from before `restoreUid`
-    /// wrote it into the id, and one of their restores may be in flight.
-    pub fn ordered_by(&self) -> Option<&str> {
-        let earlier = || self.id.strip_prefix("restore-");
-        let uid = self.restore_uid.as_deref().or_else(earlier);
-        uid.filter(|_| self.kind == OperationKind::RestoreInPlace)
-    }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub enum OperationKind {
-    Bootstrap,
-    /// Adopts the volumes of a cluster that was deleted, or whose status was lost.
-    Adopt,
-    ScaleOut,
-    ScaleIn,
-    /// Replaces a voter that is lost, or that shares its node with another one.
-    Replace,
-    /// Applies a changed image or pod setting to running members, one at a time.
-    Rollout,
-    /// Continues from one survivor of a lost majority, as the only voter of a new incarnation.
-    Recover,
-    /// Starts from the contents of a bucket, with the only voter of a new incarnation.
-    Restore,
-    /// Like Restore, for an existing store that keeps serving until this voter is ready.
-    RestoreInPlace,
-    /// Like Recover, from a volume that came back under another claim.
-    RecoverClaims,
-}
-
-/// The current step of an operation; each kind goes down its own column. RecoverClaims is a Recover without
-/// StopMembers.
-///
-/// ```text
-/// Bootstrap   Adopt    ScaleOut       ScaleIn      Replace        Rollout*     Recover      Restore  RestoreInPlace
-/// Format      Inspect  Reserve        CloseBudget  Reserve        CloseBudget  StopMembers  Fill     Fill
-/// Initialize  Start    CreateMembers  HandOver     CreateMembers  HandOver     Rewrite      Start    StopMembers
-///                      AddLearners    Remove       AddLearners    Restart      Start                 Retire
-///                      CatchUp        Retire       CatchUp        Rejoin                             Start
-///                      CloseBudget                 HandOver
-///                      Promote                     Promote
-///                                                  Retire         * for each member
-/// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub enum Step {
-    Format,
-    Initialize,
-    Inspect,
-    Start,
-    Reserve,
-    CreateMembers,
-    AddLearners,
-    CatchUp,
-    CloseBudget,
-    Promote,
-    HandOver,
-    Remove,
-    Retire,
-    Restart,
-    Rejoin,
-    StopMembers,
-    Rewrite,
-    Fill,
 }
 
 /// Returns the moment in whole seconds, as Kubernetes stores it, so that it equals the value read back later.

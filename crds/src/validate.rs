@@ -52,6 +52,12 @@ pub struct Violation {
     pub message: Cow<'static, str>,
 }
 
+impl std::fmt::Display for Violation {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}: {}", self.field, self.message)
+    }
+}
+
 impl Violation {
     /// Whether the violation stops only the cluster's backups.
     fn is_of_backups(&self) -> bool {

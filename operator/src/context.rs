@@ -1,10 +1,11 @@
 //! State that all passes of this process share.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
-use crds::{MemberId, TaskStoreCluster};
+use crds::TaskStoreCluster;
 use taskstore_api::admin::ClientTls;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 use crate::authorities::Authorities;
 use crate::by_cluster::ByCluster;
@@ -14,12 +15,12 @@ use crate::clients::signer::SignerClient;
 use crate::events::Events;
 use crate::leadership::Role;
 use crate::metrics::Metrics;
-use crate::world::{Credentials, Key, Lives, Refused, Told};
+use crate::world::{Answers, Credentials, Key, Lives, key, uid};
 
 pub struct Context {
     pub client: kube::Client,
-    pub members: Members,
-    pub orders: Orders,
+    pub members: Arc<Members>,
+    pub orders: Arc<Orders>,
     pub metrics: Metrics,
     pub events: Events,
     pub role: watch::Receiver<Role>,
@@ -28,7 +29,9 @@ pub struct Context {
     /// Lifetimes of certificates.
     pub lives: Lives,
     pub signer: SignerClient,
-    pub held: ByCluster<Held>,
+    /// Whether the caches of the watches have been filled.
+    pub is_ready: AtomicBool,
+    held: Arc<ByCluster<Held>>,
 }
 
 /// What this process remembers of one cluster because no watch reports it, mostly about its Secrets. If it is
@@ -38,12 +41,9 @@ pub struct Held {
     /// UID of the cluster that the facts belong to. A later cluster of the same name has other Secrets.
     pub cluster_uid: String,
     pub facts: Credentials,
-    pub refused_growth: BTreeMap<MemberId, Refused<u64>>,
-    pub refused_drill: Option<Refused<String>>,
+    pub answers: Answers,
     /// `spec.access.revoked` when the API server was last asked for the keys of tokens because of it.
     pub revoked: Option<String>,
-    /// The rules of access that the store was last told.
-    pub told_rules: Option<Told>,
     pub authorities: Option<Authorities>,
     /// Client certificate and CA bundle for the members' admin ports.
     pub tls: Option<ClientTls>,
@@ -60,21 +60,42 @@ pub struct Held {
 }
 
 impl Context {
+    /// `name` stands for this process in Events. `news` gets each cluster whose members have news.
+    pub fn new(
+        client: kube::Client,
+        name: String,
+        role: watch::Receiver<Role>,
+        news: mpsc::Sender<Key>,
+        default_image: String,
+        lives: Lives,
+    ) -> Self {
+        Self {
+            members: Members::new(news.clone()),
+            orders: Orders::new(news.clone()),
+            metrics: Metrics::default(),
+            events: Events::new(client.clone(), name),
+            client,
+            role,
+            default_image,
+            lives,
+            signer: SignerClient::default(),
+            is_ready: AtomicBool::new(false),
+            held: ByCluster::new(news),
+        }
+    }
+
     pub fn leads(&self) -> bool {
         *self.role.borrow() == Role::Leading
     }
 
     /// Forgets an earlier cluster of the same name, which had other Secrets. Returns whether the namespace is being
     /// deleted.
-    pub fn renew(&self, cluster: &TaskStoreCluster, key: &Key) -> bool {
-        let uid = cluster.metadata.uid.clone().unwrap_or_default();
-        self.held(key, |held| {
-            if held.cluster_uid != uid {
-                self.orders.forget(key);
-                *held = Held {
-                    cluster_uid: uid,
-                    ..Held::default()
-                };
+    pub fn renew(&self, cluster: &TaskStoreCluster) -> bool {
+        self.held(&key(cluster), |held| {
+            if held.cluster_uid != uid(cluster) {
+                self.orders.all().remove(&key(cluster));
+                *held = Held::default();
+                held.cluster_uid = uid(cluster).to_owned();
             }
             held.namespace_ends
         })
@@ -84,15 +105,22 @@ impl Context {
         self.held.with(key, read)
     }
 
-    /// Forgets what is known of all Secrets, because the previous leader may have changed every one of them.
-    pub fn forget_secrets(&self) {
-        self.held.forget_all();
+    /// Forgets all Secrets and the signer of tokens, because the previous leader may have known newer ones.
+    pub async fn take_over(&self) {
+        self.held.all().clear();
+        self.signer.forget().await;
     }
 
-    /// Forgets everything about a deleted cluster.
+    /// Ends all streams and orders, because a standby keeps only its watches.
+    pub fn stand_by(&self) {
+        self.members.all().clear();
+        self.orders.all().clear();
+    }
+
+    /// Forgets a deleted cluster, which ends its streams and orders.
     pub fn forget(&self, key: &Key) {
-        self.members.forget(key);
-        self.orders.forget(key);
-        self.held.forget(key);
+        self.members.all().remove(key);
+        self.orders.all().remove(key);
+        self.held.all().remove(key);
     }
 }

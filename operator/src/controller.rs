@@ -15,24 +15,22 @@
 //! owner. A standby fills its caches and does nothing else, so that it can take over at once.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use crds::TaskStoreCluster;
 use crds::names::label;
-use crds::{TaskStoreBackup, TaskStoreCluster, TaskStoreRestore};
 use futures::stream::FuturesUnordered;
-use futures::{Stream, StreamExt, TryStreamExt, stream};
+use futures::{Stream, StreamExt, stream};
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{
-    ConfigMap, Node, PersistentVolumeClaim, Pod, Service, ServiceAccount,
-};
-use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::runtime::controller::{Action as Requeue, Config, Error as ControllerError, applier};
-use kube::runtime::reflector;
+use kube::runtime::reflector::{self, ObjectRef, Store};
 use kube::runtime::{WatchStreamExt, watcher};
-use kube::{Api, Client, ResourceExt};
+use kube::{Api, Client, Resource, ResourceExt};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
 
 use crate::backoff::backoff;
@@ -41,7 +39,7 @@ use crate::clients::objects::{Namespaced, within};
 use crate::context::Context;
 use crate::error::Error;
 use crate::leadership::Role;
-use crate::observe::{Cache, Caches, ClusterRef, Nodes, OfCluster, Packed};
+use crate::observe::{Cache, Caches, Nodes, OfCluster, Packed};
 use crate::reconcile::reconcile;
 use crate::world::{Key, key};
 use crate::{orphans, restores};
@@ -56,24 +54,19 @@ const CONCURRENCY: u16 = 16;
 const QUEUE: usize = 4_096;
 /// Nodes per list request. A Node object is large and little of it is kept, so small pages save memory.
 const NODES_PAGE: u32 = 50;
-const FILL_RECHECK: Duration = Duration::from_millis(100);
 /// How long a namespace that cannot be read may delay the readiness of this process.
 const FILL_PATIENCE: Duration = Duration::from_secs(20);
 const BACKOFF_MIN: Duration = Duration::from_millis(200);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// Time that passes in flight get to finish after SIGTERM.
 const STOP_TIMEOUT: Duration = Duration::from_secs(8);
-type Waker = mpsc::Sender<ClusterRef>;
-/// The namespaces to manage. An empty list means all.
-pub type Namespaces = Vec<String>;
 
-/// Reconciles clusters until `stop`. Calls `filled` once, when the caches have been filled.
+/// Reconciles the clusters of these namespaces until `stop`. An empty list means all namespaces.
 pub async fn run(
     ctx: Arc<Context>,
-    namespaces: Namespaces,
-    members_wake: mpsc::Receiver<Key>,
+    namespaces: Vec<String>,
+    news: mpsc::Receiver<Key>,
     stop: CancellationToken,
-    filled: impl FnOnce() + Send,
 ) {
     let scopes = match namespaces.is_empty() {
         true => vec![None],
@@ -81,41 +74,35 @@ pub async fn run(
     };
     let mut watches = JoinSet::new();
     let mut appliers = JoinSet::new();
-    let (mut areas, mut queues) = (Vec::new(), Vec::new());
-    for scope in scopes {
+    let start = |scope| {
         let (waker, queue) = mpsc::channel(QUEUE);
         let watches = Watches {
             client: &ctx.client,
-            scope: scope.as_deref(),
-            waker: &waker,
+            scope,
+            waker,
+            filling: TaskTracker::new(),
             tasks: &mut watches,
         };
-        let caches = watches.all();
-        queues.push(queue);
-        areas.push(Area {
-            scope,
-            caches,
-            waker,
-        });
-    }
-    let others = areas.iter().map(|area: &Area| area.caches.restores.clone());
-    let others: Vec<_> = others.collect();
+        (watches.all(), queue)
+    };
+    let (mut areas, queues): (Vec<_>, Vec<_>) = scopes.into_iter().map(start).unzip();
+    let others = Vec::from_iter(areas.iter().map(|area| area.caches.restores.clone()));
     for (at, (area, queue)) in areas.iter_mut().zip(queues).enumerate() {
         area.caches.restores_elsewhere = others.clone();
         area.caches.restores_elsewhere.remove(at);
         appliers.spawn(work(ctx.clone(), area.clone(), queue, stop.clone()));
         appliers.spawn(restores::run(ctx.clone(), area.scope.clone(), stop.clone()));
     }
-    let clusters = areas.iter().map(|area| area.caches.clusters.store.clone());
-    ctx.metrics.count(clusters.collect());
+    let clusters = areas.iter().map(|area| area.clusters.clone());
+    ctx.metrics.count(clusters.collect(), ctx.orders.clone());
     let areas = Arc::new(areas);
-    watches.spawn(route(areas.clone(), members_wake));
+    watches.spawn(route(areas.clone(), news));
     watches.spawn(follow_role(ctx.clone(), areas.clone()));
 
     tokio::select! {
         () = stop.cancelled() => {}
         () = filled_in_time(&areas) => {
-            filled();
+            ctx.is_ready.store(true, Ordering::Relaxed);
             stop.cancelled().await;
         }
     }
@@ -123,14 +110,13 @@ pub async fn run(
     if tokio::time::timeout(STOP_TIMEOUT, finished).await.is_err() {
         warn!("passes in flight were cut off; the next operator picks them up");
     }
-    ctx.members.forget_all();
-    ctx.orders.forget_all();
+    ctx.stand_by();
 }
 
 /// Waits until the caches of one namespace are filled, then up to `FILL_PATIENCE` for the others. A namespace
 /// that is gone, or that this process may not read, must not keep the rest from being managed.
 async fn filled_in_time(areas: &[Area]) {
-    let filling = areas.iter().map(|area| area.caches.filled());
+    let filling = areas.iter().map(|area| area.filling.wait());
     let mut filling: FuturesUnordered<_> = filling.collect();
     filling.next().await;
     let others = async { while filling.next().await.is_some() {} };
@@ -143,145 +129,132 @@ async fn filled_in_time(areas: &[Area]) {
 #[derive(Clone)]
 struct Area {
     scope: Option<String>,
+    clusters: Store<TaskStoreCluster>,
     caches: Caches,
-    waker: Waker,
-}
-
-impl Caches {
-    /// Waits until all caches are filled. A half-filled cache would make existing objects look lost.
-    async fn filled(&self) {
-        filled(&self.clusters).await;
-        filled(&self.pods).await;
-        filled(&self.claims).await;
-        filled(&self.services).await;
-        filled(&self.accounts).await;
-        filled(&self.budgets).await;
-        filled(&self.backups).await;
-        filled(&self.restores).await;
-    }
-}
-
-/// Waits until one cache is filled. A store wakes only the last of its waiters, so each one also polls.
-async fn filled<K: OfCluster>(cache: &Cache<K>) {
-    // `wait_until_ready` fails only if the watch has ended, which happens only at shutdown.
-    while tokio::time::timeout(FILL_RECHECK, cache.store.wait_until_ready())
-        .await
-        .is_err()
-    {}
+    /// Tracks the caches that passes need, until they are filled. A half-filled cache would make existing objects look
+    /// lost.
+    filling: TaskTracker,
+    waker: mpsc::Sender<Key>,
 }
 
 /// Starts the watches of one namespace, or of all.
 struct Watches<'a> {
     client: &'a Client,
-    scope: Option<&'a str>,
-    waker: &'a Waker,
+    scope: Option<String>,
+    waker: mpsc::Sender<Key>,
+    filling: TaskTracker,
     tasks: &'a mut JoinSet<()>,
 }
 
 impl Watches<'_> {
-    fn all(mut self) -> Caches {
-        let (all, ours) = (watching, || watching().labels(label::CLUSTER));
-        let pods = self.kind::<Pod, _>(ours());
-        let nodes = match self.scope {
-            None => self.nodes(pods.clone()),
-            // An operator that is limited to some namespaces has no right to read nodes.
-            Some(_) => Nodes::default(),
-        };
-        Caches {
-            clusters: self.kind::<TaskStoreCluster, _>(all()),
-            pods,
-            claims: self.kind::<PersistentVolumeClaim, _>(ours()),
-            services: self.kind::<Service, _>(ours()),
-            accounts: self.kind::<ServiceAccount, _>(ours()),
-            config_maps: self.kind::<ConfigMap, _>(ours()),
-            budgets: self.kind::<PodDisruptionBudget, _>(ours()),
-            backups: self.kind::<TaskStoreBackup, _>(all()),
-            restores: self.kind::<TaskStoreRestore, _>(all()),
+    fn all(mut self) -> Area {
+        // The controller reads clusters from a store of kube. The cache beside it only tells which ones to wake.
+        let (clusters, writer) = reflector::store();
+        let slim = |cluster: &mut TaskStoreCluster| cluster.metadata.managed_fields = None;
+        let events = self.events(watching()).modify(slim).reflect(writer);
+        self.cache(events, drop, true);
+        let caches = Caches {
+            pods: self.ours(true),
+            claims: self.ours(true),
+            services: self.ours(true),
+            accounts: self.ours(true),
+            config_maps: self.ours(false),
+            budgets: self.ours(true),
+            backups: self.cache(self.events(watching()), Arc::new, true),
+            restores: self.cache(self.events(watching()), Arc::new, true),
             restores_elsewhere: Vec::new(),
-            nodes,
+            nodes: Nodes::default(),
+        };
+        self.filling.close();
+        // An operator that is limited to some namespaces has no right to read nodes.
+        if self.scope.is_none() {
+            self.nodes(&caches);
         }
+        Area {
+            scope: self.scope,
+            clusters,
+            caches,
+            filling: self.filling,
+            waker: self.waker,
+        }
+    }
+
+    fn events<K: OfCluster + Namespaced>(
+        &self,
+        config: watcher::Config,
+    ) -> impl Events<K> + use<K> {
+        watcher(within(self.client, self.scope.as_deref()), config).default_backoff()
+    }
+
+    /// Watches the objects of one kind that are labelled for a cluster.
+    fn ours<K: OfCluster + Namespaced>(&mut self, is_needed: bool) -> Cache<Packed<K>> {
+        let events = self.events::<K>(watching().labels(label::CLUSTER));
+        self.cache(events, Packed::from, is_needed)
+    }
+
+    /// Fills a cache from a watch. Passes wait for the cache if it `is_needed`.
+    fn cache<K: OfCluster + Namespaced, V: Clone + Send + Sync + 'static>(
+        &mut self,
+        events: impl Events<K>,
+        keep: fn(K) -> V,
+        is_needed: bool,
+    ) -> Cache<V> {
+        let (cache, mut token) = (Cache::default(), is_needed.then(|| self.filling.token()));
+        let seen = cache.clone();
+        let woken = move |event| {
+            let woken = seen.note(event, keep);
+            token.take_if(|_| seen.is_filled());
+            woken
+        };
+        self.tasks
+            .spawn(wake_all(events, self.waker.clone(), woken));
+        cache
     }
 
     /// Watches nodes, which is optional, so nothing waits for this cache. Without the right to read nodes,
     /// members hand over leadership only when their pods are told to end, and voters that share a node stay
     /// there.
-    fn nodes(&mut self, pods: Cache<Packed<Pod>>) -> Nodes {
-        let nodes = Nodes::default();
+    fn nodes(&mut self, caches: &Caches) {
         let config = watching().page_size(NODES_PAGE);
-        let events = watcher(Api::<Node>::all(self.client.clone()), config).default_backoff();
-        let seen = nodes.clone();
-        let woken = move |event| match seen.note(event) {
+        let events = watcher(Api::all(self.client.clone()), config).default_backoff();
+        let (nodes, pods) = (caches.nodes.clone(), caches.pods.clone());
+        let woken = move |event| match nodes.note(event) {
             true => pods.clusters(),
             false => Vec::new(),
         };
-        let waker = self.waker.clone();
-        self.tasks.spawn(wake_all("Node", events, waker, woken));
-        nodes
-    }
-
-    /// Watches one kind, and caches each object as a `P`: unchanged or packed.
-    fn kind<K, P>(&mut self, config: watcher::Config) -> Cache<P>
-    where
-        P: OfCluster + From<K> + Send + Sync,
-        K: OfCluster + Namespaced + Send + Sync,
-    {
-        let api: Api<K> = within(self.client, self.scope);
-        let (store, writer) = reflector::store();
-        let cache = Cache::over(store);
-        let events = watcher(api, config).map_ok(|event| {
-            kept(event, |mut object: K| {
-                object.meta_mut().managed_fields = None;
-                object.slim();
-                // A parsed object has spare capacity. Its clone has none, so the cache takes less memory.
-                P::from(object.clone())
-            })
-        });
-        let events = reflector::reflector(writer, events.default_backoff());
-        let (seen, waker) = (cache.clone(), self.waker.clone());
-        self.tasks.spawn(async move {
-            wake_all(&P::kind(&()), events, waker, |event| seen.note(&event)).await;
-        });
-        cache
+        self.tasks
+            .spawn(wake_all(events, self.waker.clone(), woken));
     }
 }
 
+/// The stream of a watch.
+trait Events<K>: Stream<Item = watcher::Result<watcher::Event<K>>> + Send + 'static {}
+impl<K, S: Stream<Item = watcher::Result<watcher::Event<K>>> + Send + 'static> Events<K> for S {}
+
 /// Queues the clusters that each event wakes.
-async fn wake_all<E>(
-    kind: &str,
-    events: impl Stream<Item = Result<E, watcher::Error>>,
-    waker: Waker,
-    woken: impl Fn(E) -> Vec<ClusterRef>,
+async fn wake_all<K: Resource<DynamicType = ()>>(
+    events: impl Events<K>,
+    waker: mpsc::Sender<Key>,
+    mut woken: impl FnMut(watcher::Event<K>) -> Vec<Key>,
 ) {
     let mut events = std::pin::pin!(events);
     while let Some(event) = events.next().await {
-        match event.map(&woken) {
+        match event.map(&mut woken) {
             Ok(clusters) => {
                 for cluster in clusters {
                     let _ = waker.send(cluster).await;
                 }
             }
-            Err(error) => warn!(kind, %error, "watch interrupted"),
+            Err(error) => warn!(kind = &*K::kind(&()), %error, "watch interrupted"),
         }
-    }
-}
-
-fn kept<K, P>(event: watcher::Event<K>, keep: impl FnOnce(K) -> P) -> watcher::Event<P> {
-    match event {
-        watcher::Event::Apply(object) => watcher::Event::Apply(keep(object)),
-        watcher::Event::Delete(object) => watcher::Event::Delete(keep(object)),
-        watcher::Event::InitApply(object) => watcher::Event::InitApply(keep(object)),
-        watcher::Event::Init => watcher::Event::Init,
-        watcher::Event::InitDone => watcher::Event::InitDone,
     }
 }
 
 /// Queues the cluster of each member that has news, in the area of its namespace.
 async fn route(areas: Arc<Vec<Area>>, mut news: mpsc::Receiver<Key>) {
-    while let Some((namespace, name)) = news.recv().await {
-        let mut areas = areas.iter();
-        let is_here = |area: &&Area| area.scope.as_ref().is_none_or(|scope| *scope == namespace);
-        if let Some(area) = areas.find(is_here) {
-            let cluster = ClusterRef::new(&name).within(&namespace);
+    while let Some(cluster) = news.recv().await {
+        let is_here = |area: &&Area| area.scope.as_ref().is_none_or(|scope| *scope == cluster.0);
+        if let Some(area) = areas.iter().find(is_here) {
             let _ = area.waker.send(cluster).await;
         }
     }
@@ -293,21 +266,16 @@ async fn follow_role(ctx: Arc<Context>, areas: Arc<Vec<Area>>) {
     let mut role = ctx.role.clone();
     loop {
         let now = *role.borrow_and_update();
-        ctx.metrics.leads(now == Role::Leading);
+        ctx.metrics.leads.set(i64::from(now == Role::Leading));
         match now {
-            Role::Standby => {
-                ctx.members.forget_all();
-                ctx.orders.forget_all();
-            }
+            Role::Standby => ctx.stand_by(),
             Role::Leading => {
-                ctx.forget_secrets();
-                ctx.signer.forget().await;
+                ctx.take_over().await;
                 for area in areas.iter() {
-                    let caches = &area.caches;
+                    let clusters = Vec::from_iter(area.clusters.state().iter().map(|it| key(it)));
                     // A deleted cluster leaves its published CA, and backups that wait for it.
-                    let left = [caches.config_maps.clusters(), caches.backups.clusters()];
-                    let all = [caches.clusters.clusters()].into_iter().chain(left);
-                    for cluster in all.flatten() {
+                    let (cas, backups) = (&area.caches.config_maps, &area.caches.backups);
+                    for cluster in [clusters, cas.clusters(), backups.clusters()].concat() {
                         let _ = area.waker.send(cluster).await;
                     }
                 }
@@ -323,18 +291,17 @@ async fn follow_role(ctx: Arc<Context>, areas: Arc<Vec<Area>>) {
 async fn work(
     ctx: Arc<Context>,
     area: Area,
-    mut queue: mpsc::Receiver<ClusterRef>,
+    mut queue: mpsc::Receiver<Key>,
     stop: CancellationToken,
 ) {
     let requests = stream::poll_fn(move |cx| queue.poll_recv(cx))
-        .map(Ok::<_, std::convert::Infallible>)
+        .map(|key| Ok::<_, std::convert::Infallible>(reference(&key)))
         .take_until(stop.cancelled_owned());
-    let store = area.caches.clusters.store.clone();
-    let caches = area.caches.clone();
+    let (store, shared) = (area.clusters.clone(), area.clone());
     let run_one = move |cluster: Arc<TaskStoreCluster>, ctx: Arc<Context>| {
-        let caches = caches.clone();
+        let (caches, filling) = (shared.caches.clone(), shared.filling.clone());
         Box::pin(async move {
-            caches.filled().await;
+            filling.wait().await;
             let key = key(&cluster);
             let next = reconcile(cluster, ctx.clone(), caches).await?;
             ctx.held(&key, |held| held.failures = 0);
@@ -363,13 +330,16 @@ async fn work(
     }
 }
 
+fn reference((namespace, name): &Key) -> ObjectRef<TaskStoreCluster> {
+    ObjectRef::new(name).within(namespace)
+}
+
 /// Deletes the published CA of a cluster that does not exist, and fails its open backups. They get a grace period,
 /// because the cluster may be created shortly after them.
 async fn clear_up(ctx: Arc<Context>, area: Area, key: Key) {
     let caches = &area.caches;
-    caches.filled().await;
-    let cluster = ClusterRef::new(&key.1).within(&key.0);
-    if !ctx.leads() || caches.clusters.store.get(&cluster).is_some() {
+    area.filling.wait().await;
+    if !ctx.leads() || area.clusters.get(&reference(&key)).is_some() {
         return;
     }
     let cleared = async {
@@ -382,6 +352,6 @@ async fn clear_up(ctx: Arc<Context>, area: Area, key: Key) {
     });
     if let Some(wait) = wait {
         tokio::time::sleep(wait).await;
-        let _ = area.waker.send(cluster).await;
+        let _ = area.waker.send(key).await;
     }
 }

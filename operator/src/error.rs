@@ -9,6 +9,8 @@ use crate::world::short;
 /// Cause that the API server gives when it refuses a create in a namespace that is being deleted.
 const NAMESPACE_TERMINATING: &str = "NamespaceTerminating";
 
+pub type Result<T = (), E = Error> = std::result::Result<T, E>;
+
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("{doing}: {}", said(source))]
@@ -73,8 +75,7 @@ impl Error {
     /// Whether the API server refuses every retry until a user grants a right, raises a quota or changes a
     /// policy.
     pub fn is_refusal(&self) -> bool {
-        let answer = self.answer();
-        answer.is_some_and(|status| matches!(status.code, 400 | 403 | 422))
+        self.answer().is_some_and(is_refusal)
     }
 
     /// Whether the namespace is being deleted. Nothing can be created in it any more, and Kubernetes deletes
@@ -97,6 +98,11 @@ impl Error {
     }
 }
 
+/// Whether an answer refuses the request itself: it is malformed, forbidden or invalid.
+pub fn is_refusal(answer: &Status) -> bool {
+    matches!(answer.code, 400 | 403 | 422)
+}
+
 /// Returns the API server's own sentence, or what went wrong with the request.
 fn said(error: &kube::Error) -> String {
     match error {
@@ -113,7 +119,7 @@ pub fn reason(message: &str) -> &str {
     found.next().map_or(message, |(_, reason)| reason)
 }
 
-/// Like [`kubernetes`], for a change of an object that must still be there.
+/// Converts the error of a change to an object. A missing object counts as changed.
 pub fn outdated(doing: &'static str) -> impl FnOnce(kube::Error) -> Error {
     move |source| match &source {
         kube::Error::Api(status) if status.is_not_found() => Error::Stale { doing },

@@ -7,16 +7,13 @@ use kube::runtime::events::{Event, EventType, Recorder, Reporter};
 use tracing::debug;
 
 use crate::actions::Action;
-use crate::world::clock;
+use crate::world::{clock, recorded};
 
 /// Length limits of the API server, which refuses Events with longer texts.
 const ACTION_BYTES_MAX: usize = 128;
 const NOTE_BYTES_MAX: usize = 1_024;
 
-#[derive(Clone)]
-pub struct Events {
-    recorder: Recorder,
-}
+pub struct Events(Recorder);
 
 impl Events {
     pub fn new(client: kube::Client, instance: String) -> Self {
@@ -24,9 +21,7 @@ impl Events {
             controller: "taskstore-operator".into(),
             instance: Some(instance),
         };
-        Self {
-            recorder: Recorder::new(client, reporter),
-        }
+        Self(Recorder::new(client, reporter))
     }
 
     pub fn done(&self, to: &impl Resource<DynamicType = ()>, action: &Action) {
@@ -35,15 +30,14 @@ impl Events {
 
     /// Publishes what a new status reveals. Call it after the status was written.
     pub fn written(&self, cluster: &TaskStoreCluster, status: &TaskStoreClusterStatus) {
-        let before = cluster.status.as_ref();
-        for event in news(before.and_then(|known| known.backup.as_ref()), status) {
+        for event in news(recorded(cluster).backup.as_ref(), status) {
             self.tell(cluster, event);
         }
     }
 
     /// Publishes an Event in the background, so that it never delays a pass.
     fn tell(&self, to: &impl Resource<DynamicType = ()>, event: Event) {
-        let (recorder, reference) = (self.recorder.clone(), to.object_ref(&()));
+        let (recorder, reference) = (self.0.clone(), to.object_ref(&()));
         tokio::spawn(async move {
             if let Err(error) = recorder.publish(&event, &reference).await {
                 debug!(%error, "event not published");
@@ -57,9 +51,9 @@ impl Events {
 fn event(action: &Action) -> Event {
     let row = action.row();
     let note = format!("{}: {}", row.words, row.is_safe_because);
-    let type_ = match row.kind {
-        "FailBackup" | "FailRestore" => EventType::Warning,
-        _ => EventType::Normal,
+    let type_ = match row.warns {
+        true => EventType::Warning,
+        false => EventType::Normal,
     };
     built(type_, row.kind, row.words, note)
 }

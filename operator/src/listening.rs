@@ -1,60 +1,48 @@
 //! Opens the status streams to members, and waits for their first reports after this process became leader.
 
+use crds::ConditionType;
 use crds::conditions::is_true;
-use crds::{ConditionType, TaskStoreCluster};
 
 use crate::actions::CertificateAction;
 use crate::apply::{Scope, apply};
 use crate::clients::streams;
-use crate::context::Context;
-use crate::world::{Key, Observed, identity};
+use crate::world::{identity, recorded};
 
 /// Returns true while the pass must wait for the members' first reports. An operator that has just become
 /// leader has no reports, and would take that for a lost quorum. So it opens the streams, and goes on once
 /// the leader has reported, or once each member has reported or could not be reached. Each of these events
 /// wakes the cluster. `was_opening` must be read before `observed` is built, because `observed` lacks the
 /// reports that arrive after that.
-pub async fn listens_first(
-    ctx: &Context,
-    cluster: &TaskStoreCluster,
-    observed: &Observed,
-    key: &Key,
-    was_opening: bool,
-) -> bool {
-    let status = cluster.status.as_ref();
-    let identity = identity(cluster);
-    let is_initialized = identity.is_some_and(|identity| identity.initialized);
+pub async fn listens_first(scope: &Scope<'_>, was_opening: bool) -> bool {
+    let (cluster, status) = (scope.cluster, recorded(scope.cluster));
+    let is_initialized = identity(cluster).is_some_and(|identity| identity.initialized);
     // A cluster that is being deleted gets no new objects, not even the certificate that the streams need.
     let is_going = cluster.metadata.deletion_timestamp.is_some();
-    if !is_initialized || is_going || ctx.held(key, |held| held.has_listened) {
+    if !is_initialized || is_going || scope.held(|held| held.has_listened) {
         return false;
     }
-    let is_deaf = ctx.held(key, |held| held.tls.is_none());
+    let is_deaf = scope.held(|held| held.tls.is_none());
     if cluster.spec.paused {
         // A paused cluster gets no writes, so the certificate for the streams cannot be made. Its status
         // stays as it is.
-        let said = status.map(|status| &status.conditions);
-        return is_deaf && said.is_some_and(|said| is_true(said, ConditionType::Paused));
+        return is_deaf && is_true(&status.conditions, ConditionType::Paused);
     }
     if is_deaf {
-        let scope = Scope::new(ctx, cluster, observed);
         // A failure can be ignored: the plan repeats this action, and the pass reports its error.
-        let _ = apply(&scope, &[CertificateAction::EnsureAuthority.into()]).await;
+        let _ = apply(scope, &[CertificateAction::EnsureAuthority.into()]).await;
     }
-    listen(ctx, cluster, observed, key);
-    let membership = status.and_then(|status| status.membership.as_ref());
-    let is_opening = was_opening || ctx.members.is_opening(key);
-    let has_listened = observed.leader(identity, membership).is_some() || !is_opening;
-    ctx.held(key, |held| held.has_listened = has_listened);
+    listen(scope);
+    let is_opening = was_opening || scope.ctx.members.is_opening(&scope.key());
+    let has_listened = scope.observed.leader(status).is_some() || !is_opening;
+    scope.held(|held| held.has_listened = has_listened);
     !has_listened
 }
 
 /// Opens and closes status streams so that exactly the wanted members are watched.
-pub fn listen(ctx: &Context, cluster: &TaskStoreCluster, observed: &Observed, key: &Key) {
-    let Some(tls) = ctx.held(key, |held| held.tls.clone()) else {
-        return;
-    };
-    let present: Vec<_> = observed.pods.values().map(|pod| pod.member).collect();
-    ctx.members
-        .watch(key, &tls, streams::wanted(observed, cluster), &present);
+pub fn listen(scope: &Scope<'_>) {
+    if let Some(tls) = scope.held(|held| held.tls.clone()) {
+        let present = Vec::from_iter(scope.observed.pods.values().map(|pod| pod.member));
+        let (key, wanted) = (scope.key(), streams::wanted(scope.observed, scope.cluster));
+        scope.ctx.members.watch(&key, &tls, wanted, &present);
+    }
 }

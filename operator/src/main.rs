@@ -1,24 +1,19 @@
 //! `taskstore-operator`: flags, signals, and the order of start and stop.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use anyhow::Context as _;
 use clap::{Args, Parser};
 use jiff::SignedDuration;
 use kube::{Client, Config};
 use operator::clients::api_server;
-use operator::clients::members::Members;
-use operator::clients::orders::Orders;
 use operator::context::Context;
-use operator::events::Events;
 use operator::leadership::{self, Role, Settings};
-use operator::metrics::Metrics;
 use operator::world::Lives;
 use operator::{controller, server};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, watch};
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 use tracing_subscriber::EnvFilter;
@@ -105,12 +100,11 @@ async fn start(run: Run) -> anyhow::Result<()> {
         overlap: run.authority_overlap,
     };
     lives.check().map_err(anyhow::Error::msg)?;
-    if rustls::crypto::ring::default_provider()
-        .install_default()
-        .is_err()
-    {
-        anyhow::bail!("another TLS provider is installed already");
-    }
+    let installed = rustls::crypto::ring::default_provider().install_default();
+    anyhow::ensure!(
+        installed.is_ok(),
+        "another TLS provider is installed already"
+    );
     let stop = CancellationToken::new();
     stop_on_signal(stop.clone())?;
 
@@ -135,39 +129,13 @@ async fn start(run: Run) -> anyhow::Result<()> {
         identity,
     };
     let leader_stop = CancellationToken::new();
-    let election = tokio::spawn(leadership::run(
-        client.clone(),
-        settings,
-        role,
-        leader_stop.clone(),
-    ));
+    let election = leadership::run(client.clone(), settings, role, leader_stop.clone());
+    let election = tokio::spawn(election);
 
     let (wake, news) = mpsc::channel(NEWS);
-    let orders = Orders::new(wake.clone());
-    let metrics = Metrics::new({
-        let orders = orders.clone();
-        move || orders.unshipped(Instant::now())
-    });
-    let filled = Arc::new(OnceLock::new());
-    let http = tokio::spawn(server::serve(
-        listener,
-        metrics.clone(),
-        filled.clone(),
-        leader_stop.clone(),
-    ));
-
-    let ctx = Context {
-        client: client.clone(),
-        members: Members::new(wake),
-        orders,
-        metrics,
-        events: Events::new(client, run.pod_name),
-        role: role_seen,
-        default_image: run.default_image,
-        lives,
-        signer: Default::default(),
-        held: Default::default(),
-    };
+    let (name, image) = (run.pod_name, run.default_image);
+    let ctx = Arc::new(Context::new(client, name, role_seen, wake, image, lives));
+    let http = tokio::spawn(server::serve(listener, ctx.clone(), leader_stop.clone()));
     let mut namespaces = run.watch_namespaces;
     namespaces.retain(|namespace| !namespace.is_empty());
     info!(
@@ -175,8 +143,7 @@ async fn start(run: Run) -> anyhow::Result<()> {
         ?namespaces,
         "operator starts"
     );
-    let fill = move || _ = filled.set(());
-    controller::run(Arc::new(ctx), namespaces, news, stop, fill).await;
+    controller::run(ctx, namespaces, news, stop).await;
 
     // The Lease is released only now, so that no other operator acts while our last passes run.
     leader_stop.cancel();

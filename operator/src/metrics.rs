@@ -2,8 +2,7 @@
 
 mod clusters;
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use crds::TaskStoreCluster;
@@ -13,69 +12,55 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
-use prometheus_client::registry::{Registry, Unit};
+use prometheus_client::registry::{Metric, Registry, Unit};
 
 use self::clusters::Clusters;
-use crate::world::Key;
+use crate::clients::orders::Orders;
 
 /// Names and values of labels.
 type Labels<const N: usize> = [(&'static str, &'static str); N];
 
-#[derive(Clone)]
 pub struct Metrics {
-    registry: Arc<Registry>,
-    clusters: Clusters,
+    registry: RwLock<Registry>,
     reconciles: Family<Labels<1>, Counter>,
     actions: Family<Labels<2>, Counter>,
     seconds: Histogram,
-    leads: Gauge,
-    status_writes: Counter,
+    pub leads: Gauge,
+    pub status_writes: Counter,
 }
 
 impl Default for Metrics {
     fn default() -> Self {
-        Self::new(BTreeMap::new)
-    }
-}
-
-impl Metrics {
-    /// `unshipped` returns the clusters whose log should be shipped but is not, and for how long.
-    pub fn new(unshipped: impl Fn() -> BTreeMap<Key, Duration> + Send + Sync + 'static) -> Self {
-        let mut registry = Registry::with_prefix("taskstore_operator");
-        let reconciles = Family::<Labels<1>, Counter>::default();
-        let help = "Passes over a cluster, by how they ended";
-        registry.register("reconciles", help, reconciles.clone());
-        let actions = Family::<Labels<2>, Counter>::default();
-        registry.register("actions", "Effects, by kind and outcome", actions.clone());
+        let mut all = Registry::with_prefix("taskstore_operator");
         // The buckets reach from 0.5 ms to 16 s.
         let seconds = Histogram::new(exponential_buckets(0.0005, 2.0, 16));
         let (name, help) = ("reconcile_duration", "How long a pass took");
-        registry.register_with_unit(name, help, Unit::Seconds, seconds.clone());
-        let leads = Gauge::default();
-        let help = "1 while this process acts, 0 while it stands by";
-        registry.register("leads", help, leads.clone());
-        let status_writes = Counter::default();
-        registry.register(
-            "status_writes",
-            "Status updates sent",
-            status_writes.clone(),
-        );
-        let clusters = Clusters::new(unshipped);
-        registry.register_collector(Box::new(clusters.clone()));
+        all.register_with_unit(name, help, Unit::Seconds, seconds.clone());
+        let passes = "Passes over a cluster, by how they ended";
+        let leads = "1 while this process acts, 0 while it stands by";
         Self {
-            registry: Arc::new(registry),
-            clusters,
-            reconciles,
-            actions,
+            reconciles: added(&mut all, "reconciles", passes),
+            actions: added(&mut all, "actions", "Effects, by kind and outcome"),
             seconds,
-            leads,
-            status_writes,
+            leads: added(&mut all, "leads", leads),
+            status_writes: added(&mut all, "status_writes", "Status updates sent"),
+            registry: RwLock::new(all),
         }
     }
+}
 
-    /// Sets the caches of the clusters to measure. Only the first call has an effect.
-    pub fn count(&self, clusters: Vec<Store<TaskStoreCluster>>) {
-        self.clusters.fill(clusters);
+fn added<M: Metric + Default + Clone>(registry: &mut Registry, name: &str, help: &str) -> M {
+    let metric = M::default();
+    registry.register(name, help, metric.clone());
+    metric
+}
+
+impl Metrics {
+    /// Measures the clusters in these caches at each scrape.
+    pub fn count(&self, caches: Vec<Store<TaskStoreCluster>>, orders: Arc<Orders>) {
+        let registry = self.registry.write();
+        let mut registry = registry.unwrap_or_else(PoisonError::into_inner);
+        registry.register_collector(Box::new(Clusters { caches, orders }));
     }
 
     pub fn reconciled(&self, outcome: &'static str, took: Duration) {
@@ -90,18 +75,11 @@ impl Metrics {
         self.actions.get_or_create(&labels).inc();
     }
 
-    pub fn leads(&self, leads: bool) {
-        self.leads.set(i64::from(leads));
-    }
-
-    pub fn status_written(&self) {
-        self.status_writes.inc();
-    }
-
     /// Returns the metrics in the text format of a scrape.
     pub fn text(&self) -> String {
         let mut text = String::new();
-        encode(&mut text, &self.registry).expect("writing to a string cannot fail");
+        let registry = self.registry.read().unwrap_or_else(PoisonError::into_inner);
+        encode(&mut text, &registry).expect("writing to a string cannot fail");
         text
     }
 }
@@ -129,7 +107,7 @@ mod tests {
             writer.apply_watcher_event(&watcher::Event::Apply(cluster));
         }
         let metrics = Metrics::default();
-        metrics.count(vec![store]);
+        metrics.count(vec![store], Orders::new(tokio::sync::mpsc::channel(1).0));
         metrics.reconciled("settled", Duration::ZERO);
         metrics.action("CreatePod", true);
         metrics.text()

@@ -15,12 +15,12 @@ use kube::runtime::controller::Action as Requeue;
 use crate::apply::status::{is_overtaken, write_status};
 use crate::apply::{Scope, accepted, apply, proof};
 use crate::context::Context;
-use crate::error::{Error, kubernetes};
+use crate::error::{Error, Result, kubernetes};
 use crate::jobs::plan;
 use crate::listening::{listen, listens_first};
 use crate::observe::{Caches, observe};
 use crate::status;
-use crate::world::{Key, Observed, Reading, key};
+use crate::world::{Observed, Reading, is_looked_after, key};
 
 /// Time limit of a pass. The next pass starts again from the current state.
 const PASS_TIMEOUT: Duration = Duration::from_secs(30);
@@ -34,7 +34,7 @@ pub async fn reconcile(
     cluster: Arc<TaskStoreCluster>,
     ctx: Arc<Context>,
     caches: Caches,
-) -> Result<Requeue, Error> {
+) -> Result<Requeue> {
     if !ctx.leads() {
         return Ok(Requeue::await_change());
     }
@@ -55,15 +55,15 @@ pub async fn reconcile(
     }
 }
 
-async fn pass(stored: &TaskStoreCluster, ctx: &Context, caches: &Caches) -> Result<Requeue, Error> {
-    let (now, key) = (Timestamp::now(), key(stored));
-    if is_overtaken(ctx, stored, &key) {
+async fn pass(stored: &TaskStoreCluster, ctx: &Context, caches: &Caches) -> Result<Requeue> {
+    let now = Timestamp::now();
+    if is_overtaken(ctx, stored) {
         return Ok(Requeue::requeue(STALE_RETRY));
     }
-    if ctx.renew(stored, &key) {
+    if ctx.renew(stored) {
         return Ok(Requeue::await_change());
     }
-    let (spec, refused) = followed(ctx, stored, &key).await?;
+    let (spec, refused) = followed(ctx, stored).await?;
     let Some(spec) = spec else {
         write_status(ctx, stored, status::invalid(stored, &refused, now)).await?;
         return Ok(Requeue::requeue(PROOF_RETRY));
@@ -72,46 +72,45 @@ async fn pass(stored: &TaskStoreCluster, ctx: &Context, caches: &Caches) -> Resu
         spec,
         ..stored.clone()
     };
-    let was_opening = ctx.members.is_opening(&key);
-    let observed = look(ctx, caches, cluster, &key, refused).await?;
-    if listens_first(ctx, cluster, &observed, &key, was_opening).await {
+    let was_opening = ctx.members.is_opening(&key(cluster));
+    let mut observed = look(ctx, caches, cluster).await?;
+    observed.refused_spec = refused;
+    let scope = &Scope::new(ctx, cluster, &observed);
+    if listens_first(scope, was_opening).await {
         return Ok(Requeue::await_change());
     }
 
     let plan = plan(cluster, &observed, now);
     let mut done = Ok(());
     if !plan.must_record(cluster) {
-        let scope = Scope::new(ctx, cluster, &observed);
-        done = apply(&scope, &plan.actions).await;
-        note_reading(&scope, done.as_ref().err(), now).await?;
+        done = apply(scope, &plan.actions).await;
+        note_reading(scope, done.as_ref().err(), now).await?;
     }
-    listen(ctx, cluster, &observed, &key);
+    listen(scope);
     let next = status::next(cluster, &observed, &plan, done.as_ref().err(), now);
     write_status(ctx, stored, next).await?;
-    done.map(|()| wake(ctx, &observed, plan.wake_at, now, &key))
+    done.map(|()| wake(scope, plan.wake_at, now))
 }
 
 /// Observes a cluster, with what only this process knows of it.
-async fn look(
-    ctx: &Context,
-    caches: &Caches,
-    cluster: &TaskStoreCluster,
-    key: &Key,
-    refused: Vec<Violation>,
-) -> Result<Observed, Error> {
-    let credentials = ctx.held(key, |held| held.facts.clone());
-    let members = ctx.members.known(key);
-    let image = &ctx.default_image;
-    let observed = observe(&ctx.client, caches, cluster, members, credentials, image).await;
+async fn look(ctx: &Context, caches: &Caches, cluster: &TaskStoreCluster) -> Result<Observed> {
+    let key = &key(cluster);
+    let known = Observed {
+        credentials: ctx.held(key, |held| held.facts.clone()),
+        answers: ctx.held(key, |held| held.answers.clone()),
+        members: ctx.members.known(key),
+        default_image: ctx.default_image.clone(),
+        lives: ctx.lives,
+        ..Observed::default()
+    };
+    let observed = observe(&ctx.client, caches, cluster, known).await;
     let mut observed = observed.map_err(kubernetes("observe"))?;
     observed.backups.orders = ctx.orders.known(key);
-    observed.lives = ctx.lives;
-    observed.refused_spec = refused;
     if let Some(access) = &cluster.spec.access {
         // The user has a key replaced that has leaked, so the earlier answer still has that key.
         let is_revoked = ctx.held(key, |held| held.revoked != access.revoked);
         let (client, members) = (&ctx.client, &observed.members);
-        observed.rules.signer = ctx.signer.known(client, members, is_revoked).await;
+        observed.signer = ctx.signer.known(client, members, is_revoked).await;
         ctx.held(key, |held| held.revoked.clone_from(&access.revoked));
     }
     ctx.held(key, |held| {
@@ -119,19 +118,12 @@ async fn look(
         held.facts.client_secret.clone_from(&seen.client_secret);
         held.facts.clients_ca.clone_from(&seen.clients_ca);
         held.facts.tokens.clone_from(&seen.tokens);
-        observed.rules.told.clone_from(&held.told_rules);
-        observed.refused_growth.clone_from(&held.refused_growth);
-        observed.refused_drill.clone_from(&held.refused_drill);
     });
     Ok(observed)
 }
 
 /// Remembers that all Secrets were read, if they were. Then the spec is kept, too.
-async fn note_reading(
-    scope: &Scope<'_>,
-    failure: Option<&Error>,
-    now: Timestamp,
-) -> Result<(), Error> {
+async fn note_reading(scope: &Scope<'_>, failure: Option<&Error>, now: Timestamp) -> Result {
     let (cluster, observed) = (scope.cluster, scope.observed);
     if !observed.credentials.is_stale {
         return Ok(());
@@ -141,8 +133,7 @@ async fn note_reading(
         scope.held(|held| held.facts.read.iter_mut().for_each(Reading::void));
         return Ok(());
     }
-    let is_looked_after = !cluster.spec.paused && cluster.metadata.deletion_timestamp.is_none();
-    if failure.is_none() && observed.refused_spec.is_empty() && is_looked_after {
+    if failure.is_none() && observed.refused_spec.is_empty() && is_looked_after(cluster) {
         accepted::keep(scope).await?;
     }
     let (pods, published) = (observed.pods.values(), observed.published.as_ref());
@@ -157,9 +148,8 @@ async fn note_reading(
 async fn followed(
     ctx: &Context,
     cluster: &TaskStoreCluster,
-    key: &Key,
-) -> Result<(Option<TaskStoreClusterSpec>, Vec<Violation>), Error> {
-    let mut refused = obstacles(cluster);
+) -> Result<(Option<TaskStoreClusterSpec>, Vec<Violation>)> {
+    let (key, mut refused) = (&key(cluster), obstacles(cluster));
     let proven = ctx.held(key, |held| held.proven_generation);
     if refused.is_empty() && !proof::is_due(cluster, proven) {
         return Ok((Some(cluster.spec.clone()), refused));
@@ -181,16 +171,10 @@ async fn followed(
 }
 
 /// Requeues the cluster for the next moment at which there is something to do without news.
-fn wake(
-    ctx: &Context,
-    observed: &Observed,
-    planned: Option<Timestamp>,
-    now: Timestamp,
-    key: &Key,
-) -> Requeue {
-    let read = ctx.held(key, |held| held.facts.read.as_ref().map(Reading::next));
+fn wake(scope: &Scope<'_>, planned: Option<Timestamp>, now: Timestamp) -> Requeue {
+    let read = scope.held(|held| held.facts.read.as_ref().map(Reading::next));
     let retry = now.checked_add(PROOF_RETRY).ok();
-    let retry = retry.filter(|_| !observed.refused_spec.is_empty());
+    let retry = retry.filter(|_| !scope.observed.refused_spec.is_empty());
     match [planned, read, retry].into_iter().flatten().min() {
         Some(at) => {
             let wait = Duration::try_from(at.duration_since(now)).unwrap_or(Duration::ZERO);

@@ -3,15 +3,17 @@
 
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use axum::Router;
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::routing::get;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use crate::metrics::Metrics;
+use crate::context::Context;
 
 /// Binds the address. Where the kernel has no IPv6, `[::]` falls back to `0.0.0.0`.
 pub async fn bind(address: SocketAddr) -> std::io::Result<TcpListener> {
@@ -25,21 +27,21 @@ pub async fn bind(address: SocketAddr) -> std::io::Result<TcpListener> {
     }
 }
 
-/// Serves until `stop`. `filled` is set once the caches are.
 pub async fn serve(
     listener: TcpListener,
-    metrics: Metrics,
-    filled: Arc<OnceLock<()>>,
+    ctx: Arc<Context>,
     stop: CancellationToken,
 ) -> std::io::Result<()> {
-    let ready = async move || match filled.get() {
-        Some(()) => (StatusCode::OK, "ready"),
-        None => (StatusCode::SERVICE_UNAVAILABLE, "watches are being filled"),
+    let ready = async |ctx: State<Arc<Context>>| match ctx.is_ready.load(Ordering::Relaxed) {
+        true => (StatusCode::OK, "ready"),
+        false => (StatusCode::SERVICE_UNAVAILABLE, "watches are being filled"),
     };
+    let metrics = async |ctx: State<Arc<Context>>| ctx.metrics.text();
     let router = Router::new()
         .route("/live", get(async || "live"))
         .route("/ready", get(ready))
-        .route("/metrics", get(async move || metrics.text()));
+        .route("/metrics", get(metrics))
+        .with_state(ctx);
     axum::serve(listener, router)
         .with_graceful_shutdown(stop.cancelled_owned())
         .await

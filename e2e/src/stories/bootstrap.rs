@@ -66,6 +66,7 @@ fn at(cluster: &TaskStoreCluster, step: Step) -> bool {
     let status = cluster.status.as_ref();
     let operation = status.and_then(|status| status.operation.as_ref());
     operation.is_some_and(|operation| {
-        operation.kind == OperationKind::Bootstrap && operation.step == step
+        let job = operation.job.fields();
+        job.kind == OperationKind::Bootstrap && job.step == step
     }) || identity(cluster).is_some_and(|identity| identity.initialized)
 }

@@ -109,7 +109,7 @@ async fn drained_in(story: &Story, store: &Store, load: &Load, kind: OperationKi
     let is_in_flight = |cluster: &TaskStoreCluster| {
         let status = cluster.status.as_ref();
         let operation = status.and_then(|status| status.operation.as_ref());
-        operation.is_some_and(|operation| operation.kind == kind)
+        operation.is_some_and(|operation| operation.job.kind() == kind)
     };
     let what = format!("{kind:?} is in flight");
     store.until(&what, READY_LIMIT, is_in_flight).await?;

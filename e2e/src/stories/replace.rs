@@ -236,5 +236,5 @@ async fn retired(store: &Store, lost: &MemberStatus) -> Result<()> {
 pub fn voters(cluster: &TaskStoreCluster) -> Vec<MemberId> {
     let status = cluster.status.as_ref();
     let membership = status.and_then(|status| status.membership.as_ref());
-    membership.map_or_else(Vec::new, |known| known.voters.clone())
+    membership.map_or_else(Vec::new, |known| known.voters.iter().copied().collect())
 }

@@ -216,7 +216,8 @@ fn turns(history: &History) -> Vec<String> {
     for (_, cluster) in history.clusters.all() {
         let name = cluster.metadata.name.clone().unwrap_or_default();
         let operation = cluster.status.and_then(|status| status.operation);
-        let member = operation.and_then(|operation| operation.members.first().copied());
+        let member =
+            operation.and_then(|operation| operation.job.fields().members.first().copied());
         let Some(member) = member else { continue };
         let pod = crds::names::pod(&name, member);
         if order.last() != Some(&pod) {

@@ -199,11 +199,12 @@ fn judge(store: &Store, history: &History, quiet: &Quiet, begun: u64, granted: u
     let Some(before) = before.and_then(|(_, cluster)| operation(cluster)) else {
         return Ok(());
     };
-    let leaving = before
+    let job = before.job.fields();
+    let leaving = job
         .members
         .iter()
         .any(|member| names::pod(&store.name, *member) == quiet.pod);
-    if before.kind == OperationKind::ScaleIn && leaving {
+    if job.kind == OperationKind::ScaleIn && leaving {
         return Ok(());
     }
     let pods = history.pods.all();

@@ -2,7 +2,7 @@
 //! certificate from the Secret of the member whose server name is asked for.
 
 use operator::actions::{Action, MemberAction};
-use operator::world::{Guard, Membership, Peer, Phase, Raft, Report};
+use operator::world::{Guard, Phase, Raft, Report};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -334,7 +334,8 @@ fn status(report: &Report) -> v1::MemberStatus {
     };
     v1::MemberStatus {
         identity: Some(v1::Identity {
-            cluster_id: report.cluster_id.clone(),
+            // The operator does not read the id, because the handshake has checked it.
+            cluster_id: String::new(),
             incarnation: u32::from(report.member.incarnation()),
             member_id: report.member.0,
             volume_uid: report.volume_uid.clone(),
@@ -345,7 +346,6 @@ fn status(report: &Report) -> v1::MemberStatus {
         feature_level_needed: feature_levels.1,
         damage: report.damage.clone(),
         initialized: report.initialized,
-        ready: report.ready,
         raft: report.raft.as_ref().map(raft),
         disk_high_water: report.is_disk_high_water,
         fenced: report.is_fenced,
@@ -360,7 +360,7 @@ fn raft(raft: &Raft) -> v1::RaftStatus {
         term: raft.term,
         leader_id: raft.leader.map_or(0, |leader| leader.0),
         leads: raft.leads,
-        membership: Some(membership(&raft.membership)),
+        membership: Some(membership(raft)),
         last_log_term: last.term,
         last_log_index: last.index,
         committed_index: raft.reach.map_or(0, |reach| reach.committed_index),
@@ -377,7 +377,8 @@ fn raft(raft: &Raft) -> v1::RaftStatus {
     }
 }
 
-fn membership(known: &Membership) -> v1::Membership {
+fn membership(raft: &Raft) -> v1::Membership {
+    let known = &raft.membership;
     let ids = |members: &std::collections::BTreeSet<MemberId>| {
         members.iter().map(|member| member.0).collect()
     };
@@ -388,14 +389,14 @@ fn membership(known: &Membership) -> v1::Membership {
         }),
         members: Vec::new(),
         voters: ids(&known.voters),
-        voters_outgoing: ids(&known.outgoing),
+        voters_outgoing: ids(&known.joint),
         learners: ids(&known.learners),
-        committed: known.is_committed,
+        committed: raft.is_committed,
     }
 }
 
-fn peer((member, peer): (&MemberId, &Peer)) -> v1::PeerStatus {
-    let health = match peer.health {
+fn peer((member, health): (&MemberId, &Health)) -> v1::PeerStatus {
+    let health = match health {
         Health::CaughtUp => v1::PeerHealth::CaughtUp,
         Health::Lagging => v1::PeerHealth::Lagging,
         Health::Unreachable => v1::PeerHealth::Unreachable,
@@ -404,7 +405,6 @@ fn peer((member, peer): (&MemberId, &Peer)) -> v1::PeerStatus {
     v1::PeerStatus {
         member_id: member.0,
         health: health.into(),
-        ready: peer.ready,
         ..v1::PeerStatus::default()
     }
 }

@@ -50,7 +50,7 @@ rows! {
                 _ => "NoteRestore",
             };
             let words = format!("note restore {name} {:?}", status.phase);
-            noted(kind, words, &status.message, status.phase.is_final())
+            noted(kind, words, &status.message, status.phase.is_final(), status.phase == RestorePhase::Failed)
         };
 
         /// Deletes the object of a backup that is no longer in the bucket.
@@ -98,16 +98,24 @@ fn noted_backup(name: &str, status: &TaskStoreBackupStatus) -> Row {
     if status.verified_at.is_some() {
         words += ", restored in a drill";
     }
-    noted(kind, words, &status.message, status.phase.is_final())
+    let warns = status.phase == BackupPhase::Failed;
+    noted(kind, words, &status.message, status.phase.is_final(), warns)
 }
 
 /// Returns the row of a written status. Only the end is news.
-fn noted(kind: &'static str, words: String, message: &Option<String>, is_news: bool) -> Row {
-    let told = message.iter().map(|message| format!(": {message}"));
+fn noted(
+    kind: &'static str,
+    words: String,
+    why: &Option<String>,
+    is_news: bool,
+    warns: bool,
+) -> Row {
+    let told = why.iter().map(|message| format!(": {message}"));
     let words = words + &told.collect::<String>();
     let safe = "the write tests the resourceVersion it was decided on";
     Row {
         is_news,
+        warns,
         ..Row::new(kind, words, safe)
     }
 }

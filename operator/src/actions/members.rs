@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crds::MemberId;
 use crds::status::Survivor;
 
-use super::row::Row;
+use super::row::{Recheck, Row};
 use crate::rows::rows;
 use crate::world::{Guard, list, short};
 
@@ -39,7 +39,8 @@ rows! {
 
         SetVoters(guard: Guard, voters: BTreeSet<MemberId>) => Row::new("SetVoters",
             format!("set voters {} at {}", list(voters), at(guard)),
-            "one joint change under a closed budget, refused when the configuration or the term moved");
+            "one joint change under a closed budget, refused when the configuration or the term moved")
+            .after([Recheck::Voters(voters.clone())]);
 
         TransferLeader(guard: Guard, to: MemberId) => Row::new("TransferLeader",
             format!("transfer leadership from {} to {}", short(guard.leader), short(*to)),

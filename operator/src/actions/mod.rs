@@ -10,16 +10,12 @@ mod volumes;
 
 use std::fmt;
 
-use crds::MemberId;
-
-use crate::world::Start;
-
 pub use backups::BackupAction;
 pub use certificates::CertificateAction;
 pub use members::MemberAction;
 pub use objects::{Fixture, ObjectAction, Owned};
 pub use pods::{Cost, PodAction, PodEnd};
-pub use row::Row;
+pub use row::{Recheck, Row};
 pub use volumes::VolumeAction;
 
 macro_rules! actions {
@@ -36,7 +32,6 @@ macro_rules! actions {
         })*
 
         impl Action {
-            /// Returns what is to be known of this action.
             pub fn row(&self) -> Row {
                 match self {
                     $(Self::$kind(action) => action.row(),)*
@@ -53,23 +48,6 @@ actions! {
     Pod(PodAction)
     Member(MemberAction)
     Backup(BackupAction)
-}
-
-impl Action {
-    /// Returns whose volume a new incarnation gets, and the member that starts it. No pod of an earlier incarnation may
-    /// be left then, except those that the user has accepted; `apply` lists them uncached.
-    pub fn succession(&self) -> Option<(MemberId, MemberId)> {
-        match self {
-            Self::Volume(VolumeAction::Hand(volume, to)) => Some((volume.member, *to)),
-            Self::Volume(VolumeAction::Retire(_, Some(new))) => Some((*new, *new)),
-            Self::Pod(PodAction::Create { member, start, .. }) => match start {
-                Start::Rewrite { from } => Some((*from, *member)),
-                Start::RewriteAny => Some((*member, *member)),
-                Start::Serve | Start::Inspect | Start::Restore => None,
-            },
-            _ => None,
-        }
-    }
 }
 
 impl fmt::Display for Action {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crds::MemberId;
 
-use super::row::Row;
+use super::row::{Recheck, Row};
 use crate::rows::rows;
 use crate::world::{Seen, Start, short};
 
@@ -45,13 +45,30 @@ rows! {
     }
 }
 
+impl Cost {
+    /// A single voter has no budget, and no other voter could stand in for it.
+    fn recheck(&self, pod: &Seen) -> Option<Recheck> {
+        match self {
+            Self::Vote { of } if of.len() > 1 => Some(Recheck::Spared(pod.member, of.clone())),
+            Self::Vote { .. } | Self::Nothing => None,
+        }
+    }
+}
+
 rows! {
     #[derive(Clone, Debug, PartialEq)]
     PodAction, row -> Row {
         Create { member: MemberId, volume_uid: String, start: Start, is_voter: bool } => {
             let role = if *is_voter { "voter" } else { "not a voter" };
+            let source = match start {
+                Start::Rewrite { from } => Some(*from),
+                Start::RewriteAny => Some(*member),
+                Start::Serve | Start::Inspect | Start::Restore => None,
+            };
             Row::new("CreatePod", format!("create pod of {} ({start:?}, {role})", short(*member)),
                 "its volume was read again: the same UID, not retired").heals().may_wait()
+                .after([Recheck::Volume(*member, volume_uid.clone())])
+                .after(source.map(|source| Recheck::EarlierPodsGone { source, new: *member }))
         };
 
         MarkVoter(pod: Seen) => Row::new("MarkVoter", format!("mark {} a voter", short(pod.member)),
@@ -68,7 +85,7 @@ rows! {
             replaces: Option<String>,
             cost: Cost
         } => Row::new("SetImage", format!("set image of {} to {image}", short(pod.member)), cost.is_safe_because())
-            .heals().may_wait();
+            .heals().may_wait().after(cost.recheck(pod));
 
         /// Sets other images of the containers around a member, which runs on.
         SetAppImages {
@@ -86,6 +103,7 @@ rows! {
 
         /// Deletes an outdated pod. Another one is created for the same member and volume.
         Renew(pod: Seen, cost: Cost) => Row::new("RenewPod",
-            format!("delete pod of {} (Outdated)", short(pod.member)), cost.is_safe_because()).heals().may_wait();
+            format!("delete pod of {} (Outdated)", short(pod.member)), cost.is_safe_because())
+            .heals().may_wait().after(cost.recheck(pod));
     }
 }

@@ -1,5 +1,22 @@
 //! What people, metrics and the rest of the operator need to know of an action.
 
+use std::collections::BTreeSet;
+
+use crds::MemberId;
+
+/// A fact that the safety of an action depends on. `apply` reads it again, uncached, right before the action.
+pub enum Recheck {
+    /// The member's volume has this UID, and is in use.
+    Volume(MemberId, String),
+    /// The disruption budget allows a change to these voters.
+    Voters(BTreeSet<MemberId>),
+    /// The disruption budget and the other voters can spare this one.
+    Spared(MemberId, BTreeSet<MemberId>),
+    /// No pod of an incarnation before that of `new` is left. The user may accept any but that of `source`.
+    EarlierPodsGone { source: MemberId, new: MemberId },
+}
+
+#[derive(Default)]
 pub struct Row {
     /// A word for events and metrics.
     pub kind: &'static str,
@@ -7,14 +24,17 @@ pub struct Row {
     pub words: String,
     /// Why the action can do no harm, even when planned twice, late, or by a second operator.
     pub is_safe_because: &'static str,
-    /// Whether an Event tells of it.
+    pub rechecks: Vec<Recheck>,
+    /// Whether an Event tells of the action.
     pub is_news: bool,
-    /// Whether it repairs members or their objects. The cluster is not settled while such an action is planned.
+    /// Whether that Event is a warning.
+    pub warns: bool,
+    /// Whether the action repairs members or their objects. The cluster is not settled while such an action is planned.
     pub heals: bool,
-    /// Whether the pass goes on if the API server refuses it. A quota, a policy or a field of the spec may be the cause
-    /// for long, and must keep the operator neither from healing other members nor from removing some.
+    /// Whether the pass goes on if the API server refuses the action. A quota, a policy or a field of the spec may
+    /// be a lasting cause, which must not keep the operator from healing other members or from removing some.
     pub may_wait: bool,
-    /// Whether only the operator's memory tells if it was ordered before.
+    /// Whether only the operator's memory tells if the action was ordered before.
     pub is_order: bool,
 }
 
@@ -25,13 +45,16 @@ impl Row {
             words: words.into(),
             is_safe_because: safe,
             is_news: true,
-            heals: false,
-            may_wait: false,
-            is_order: false,
+            ..Self::default()
         }
     }
 
-    /// For checks that mostly change nothing, and for orders whose result a later action reports.
+    pub fn after(mut self, rechecks: impl IntoIterator<Item = Recheck>) -> Self {
+        self.rechecks.extend(rechecks);
+        self
+    }
+
+    /// Marks a check that mostly changes nothing, or an order whose result a later action reports.
     pub fn no_news(mut self) -> Self {
         self.is_news = false;
         self

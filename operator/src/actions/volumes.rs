@@ -2,7 +2,7 @@
 
 use crds::MemberId;
 
-use super::row::Row;
+use super::row::{Recheck, Row};
 use crate::rows::rows;
 use crate::world::{Seen, short};
 
@@ -16,11 +16,12 @@ rows! {
             format!("mark volume of {} formatted", short(volume.member)),
             "the member reported the stamp of this very volume");
 
-        /// Sets a volume aside for good. It is kept, whatever the spec says, if the first member of the store that has
-        /// gone back is named.
+        /// Sets a volume aside for good. If `kept_for` names the first member of a new store, the volume is kept
+        /// whatever the spec says.
         Retire(volume: Seen, kept_for: Option<MemberId>) => Row::new("RetireVolume",
             format!("retire volume of {}", short(volume.member)),
-            "its member is in no committed configuration and in no operation");
+            "its member is in no committed configuration and in no operation")
+            .after(kept_for.map(|new| Recheck::EarlierPodsGone { source: new, new }));
 
         Delete(volume: Seen) => Row::new("DeleteVolume", format!("delete volume of {}", short(volume.member)),
             "it is retired, its pod is gone, and the spec says Delete; or it was never a part of the store");
@@ -42,6 +43,7 @@ rows! {
         /// Gives the volume of a member that is no more to a member of a new incarnation.
         Hand(volume: Seen, to: MemberId) => Row::new("HandVolume",
             format!("hand volume of {} to {}", short(volume.member), short(*to)),
-            "no pod of the earlier incarnation is left on it, and the patch tests the resourceVersion");
+            "no pod of the earlier incarnation is left on it, and the patch tests the resourceVersion")
+            .after([Recheck::EarlierPodsGone { source: volume.member, new: *to }]);
     }
 }

@@ -3,17 +3,18 @@
 
 use crds::{TaskStoreCluster, TaskStoreClusterSpec, names};
 use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, Client};
+use kube::Client;
 
 use super::scope::Scope;
 use super::writes::{create, replace};
-use crate::error::{Error, kubernetes};
+use crate::clients::objects::Namespace;
+use crate::error::Result;
 use crate::observe::objects::owner;
 use crate::resources::secret::{SPEC, accepted_spec, entry};
-use crate::world::{Owner, cluster_name, namespace, uid};
+use crate::world::{Owner, cluster_name, uid};
 
 /// Stores the spec of this cluster, unless it is there already.
-pub async fn keep(scope: &Scope<'_>) -> Result<(), Error> {
+pub async fn keep(scope: &Scope<'_>) -> Result {
     let (doing, wanted) = ("spec kept", accepted_spec(scope.cluster));
     match read(&scope.ctx.client, scope.cluster).await? {
         None => create(scope, doing, &wanted).await,
@@ -26,16 +27,15 @@ pub async fn keep(scope: &Scope<'_>) -> Result<(), Error> {
 pub async fn find(
     client: &Client,
     cluster: &TaskStoreCluster,
-) -> Result<Option<TaskStoreClusterSpec>, Error> {
+) -> Result<Option<TaskStoreClusterSpec>> {
     let found = read(client, cluster).await?;
     let found = found.filter(|found| owner(&found.metadata, uid(cluster)) == Owner::Ours);
     let text = found.and_then(|found| entry(&found, SPEC));
     Ok(text.and_then(|text| serde_json::from_str(&text).ok()))
 }
 
-async fn read(client: &Client, cluster: &TaskStoreCluster) -> Result<Option<Secret>, Error> {
-    let secrets: Api<Secret> = Api::namespaced(client.clone(), namespace(cluster));
+async fn read(client: &Client, cluster: &TaskStoreCluster) -> Result<Option<Secret>> {
     let name = names::spec_secret(cluster_name(cluster));
-    let found = secrets.get_opt(&name).await;
-    found.map_err(kubernetes("kept spec read"))
+    let namespace = Namespace::of(client, cluster);
+    namespace.get("kept spec read", &name).await
 }

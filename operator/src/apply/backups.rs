@@ -12,12 +12,11 @@ use taskstore_api::v1;
 use tracing::warn;
 
 use super::scope::Scope;
-use super::writes::{create, delete};
+use super::writes::create;
 use crate::actions::BackupAction;
-use crate::clients::objects::replace_status;
 use crate::clients::orders::Asked;
 use crate::clients::streams::{Target, target};
-use crate::error::Error;
+use crate::error::{Error, Result};
 use crate::resources::backup::{CREDENTIALS, ENCRYPTION_KEYS};
 use crate::resources::{self, labels};
 use crate::world::Refused;
@@ -25,11 +24,11 @@ use crate::world::backups::Ask;
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
 
-pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result<(), Error> {
-    let (orders, key) = (&scope.ctx.orders, &scope.key());
+pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
+    let namespace = scope.namespace;
     match action {
         BackupAction::CheckDestination(ask) => {
-            orders.check(key, asked(scope, ask)?, destination(policy(scope)?));
+            asked(scope, ask)?.check(destination(policy(scope)?))
         }
         BackupAction::Order {
             ask,
@@ -47,7 +46,7 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result<(), Error> 
                 previous,
                 bytes_per_second_max: bytes_per_second_max(policy),
             };
-            orders.back_up(key, asked(scope, ask)?, request);
+            asked(scope, ask)?.back_up(request);
         }
         BackupAction::Prune(ask, in_use) => {
             let policy = policy(scope)?;
@@ -60,7 +59,7 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result<(), Error> 
                 in_use: in_use.iter().cloned().collect(),
                 now_ms: u64::try_from(Timestamp::now().as_millisecond()).unwrap_or(0),
             };
-            orders.prune(key, asked(scope, ask)?, request);
+            asked(scope, ask)?.prune(request);
         }
         BackupAction::Ship { ask, .. } => {
             let policy = policy(scope)?;
@@ -68,15 +67,13 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result<(), Error> 
                 destination: Some(destination(policy)),
                 bytes_per_second_max: bytes_per_second_max(policy),
             };
-            orders.ship(key, asked(scope, ask)?, request, others(scope, ask));
+            asked(scope, ask)?.ship(request, others(scope, ask));
         }
-        BackupAction::StopShipping(ask) => {
-            orders.stop_shipping(key, asked(scope, ask)?, others(scope, ask));
-        }
+        BackupAction::StopShipping(ask) => asked(scope, ask)?.stop_shipping(others(scope, ask)),
         BackupAction::Create { name } => {
             let mut backup = object(scope, name);
             backup.metadata.labels = Some(labels(scope.cluster));
-            return create(scope, "create backup", &backup).await;
+            create(scope, "create backup", &backup).await?;
         }
         BackupAction::Note {
             name,
@@ -86,8 +83,8 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result<(), Error> 
             let mut backup = object(scope, name);
             backup.metadata.resource_version = Some(version.clone());
             backup.status = Some(TaskStoreBackupStatus::clone(status));
-            let written = replace_status(&scope.ctx.client, "status of a backup", &backup);
-            return written.await.map(drop);
+            let doing = "status of a backup";
+            namespace.replace_status(doing, &backup).await?;
         }
         BackupAction::NoteRestore {
             name,
@@ -96,44 +93,45 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result<(), Error> 
         } => {
             // The API server ignores the spec in an update of the status.
             let mut restore = TaskStoreRestore::new(name, TaskStoreRestoreSpec::default());
-            restore.metadata.namespace = Some(scope.namespace().to_owned());
+            restore.metadata.namespace = Some(scope.namespace.name.to_owned());
             restore.metadata.resource_version = Some(version.clone());
             restore.status = Some((**status).clone());
-            let written = replace_status(&scope.ctx.client, "status of a restore", &restore);
-            return written.await.map(drop);
+            let doing = "status of a restore";
+            namespace.replace_status(doing, &restore).await?;
         }
         BackupAction::Delete { name, uid } => {
-            return delete::<TaskStoreBackup>(scope, "delete backup", name, uid, None).await;
+            let deleted = namespace.delete::<TaskStoreBackup>("delete backup", name, uid, None);
+            deleted.await?;
         }
         BackupAction::CreateDrill {
             about,
             lineage,
             shipped_to,
-        } => {
-            return drill(scope, about, lineage, *shipped_to).await;
-        }
+        } => drill(scope, about, lineage, *shipped_to).await?,
         BackupAction::DeleteDrill { uid } => {
-            let name = names::drill(scope.name());
-            return delete::<Pod>(scope, "delete drill", &name, uid, None).await;
+            let (doing, name) = ("delete drill", names::drill(scope.name()));
+            namespace.delete::<Pod>(doing, &name, uid, None).await?;
         }
     }
     Ok(())
 }
 
 /// Returns an order to a member, with the address and the certificate to reach it.
-fn asked(scope: &Scope<'_>, ask: &Ask) -> Result<Asked, Error> {
+fn asked(scope: &Scope<'_>, ask: &Ask) -> Result<Asked> {
     let (member, doing) = (ask.member, "order about backups");
     let address = scope.observed.pod_of(member).and_then(target);
     let reach = address.zip(scope.held(|held| held.tls.clone()));
     let (target, tls) = reach.ok_or(Error::NotConnected { member, doing })?;
     Ok(Asked {
+        orders: scope.ctx.orders.clone(),
+        key: scope.key(),
         ask: ask.clone(),
         target,
         tls,
     })
 }
 
-fn policy<'a>(scope: &Scope<'a>) -> Result<&'a BackupPolicy, Error> {
+fn policy<'a>(scope: &Scope<'a>) -> Result<&'a BackupPolicy> {
     let policy = scope.cluster.spec.backup.as_ref();
     policy.ok_or(Error::Stale {
         doing: "spec.backup",
@@ -154,7 +152,7 @@ async fn drill(
     about: &str,
     lineage: &Lineage,
     shipped_to: Option<Timestamp>,
-) -> Result<(), Error> {
+) -> Result {
     let from = &policy(scope)?.destination;
     let image = resources::pod::image(scope.cluster, &scope.observed.default_image);
     let mut pod = resources::drill::build(scope.cluster, from, lineage, about, image);
@@ -168,7 +166,7 @@ async fn drill(
             warn!(%error, "drill not created");
             let (about, words) = (about.to_owned(), error.to_string());
             let at = Timestamp::now();
-            scope.held(|held| held.refused_drill = Some(Refused { about, words, at }));
+            scope.held(|held| held.answers.refused_drill = Some(Refused { about, words, at }));
             Ok(())
         }
         done => done,
@@ -178,7 +176,7 @@ async fn drill(
 fn object(scope: &Scope<'_>, name: &str) -> TaskStoreBackup {
     let cluster = scope.name().to_owned();
     let mut backup = TaskStoreBackup::new(name, TaskStoreBackupSpec { cluster });
-    backup.metadata.namespace = Some(scope.namespace().to_owned());
+    backup.metadata.namespace = Some(scope.namespace.name.to_owned());
     backup
 }
 

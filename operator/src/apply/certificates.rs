@@ -8,14 +8,15 @@ use kube::ResourceExt;
 use tracing::warn;
 
 use super::scope::Scope;
-use super::writes::{create, delete, replace};
+use super::writes::{create, replace};
 use crate::actions::CertificateAction;
 use crate::authorities::{Authorities, Other, joined};
 use crate::certificates::{self, Pair};
 use crate::context::Held;
-use crate::error::Error;
+use crate::error::{Error, Result};
 use crate::observe::objects::owner;
-use crate::resources::secret::{self, Leaf, entry};
+use crate::resources::label_of;
+use crate::resources::secret::{self, CA_CERTIFICATE, Leaf, entry};
 use crate::world::{Credentials, Owner, Start, VolumeState, identity};
 
 /// The error when another operator is changing the CA.
@@ -23,7 +24,7 @@ const AUTHORITY_MOVED: Error = Error::Stale {
     doing: "authority read again",
 };
 
-pub async fn act(scope: &Scope<'_>, action: &CertificateAction) -> Result<(), Error> {
+pub async fn act(scope: &Scope<'_>, action: &CertificateAction) -> Result {
     match action {
         CertificateAction::EnsureAuthority => ensure_authority(scope).await,
         CertificateAction::RotateAuthority { bundle, .. } => rotate_authority(scope, bundle).await,
@@ -35,7 +36,8 @@ pub async fn act(scope: &Scope<'_>, action: &CertificateAction) -> Result<(), Er
                 && scope.is_labelled(&found.metadata)
             {
                 let uid = found.metadata.uid.unwrap_or_default();
-                delete::<Secret>(scope, "certificate deleted", &name, &uid, None).await?;
+                let (namespace, doing) = (scope.namespace, "certificate deleted");
+                namespace.delete::<Secret>(doing, &name, &uid, None).await?;
             }
             scope.held(|held| {
                 held.facts.member_expires.remove(member);
@@ -48,11 +50,11 @@ pub async fn act(scope: &Scope<'_>, action: &CertificateAction) -> Result<(), Er
 
 /// Ensures that the cluster's CA exists. If its Secret is gone, the CA is written again from memory. If its key
 /// is lost, a new one takes its place: at once, or by a rotation where members still use certificates of it.
-async fn ensure_authority(scope: &Scope<'_>) -> Result<(), Error> {
+async fn ensure_authority(scope: &Scope<'_>) -> Result {
     let name = names::ca_secret(scope.name());
     let found = read(scope, &name).await?;
-    if let Some((stored, held)) = stored(scope, found.as_ref()) {
-        return take_up(scope, stored, held).await;
+    if let Some((stored, held)) = found.clone().and_then(|found| ours(scope, found)) {
+        return take_up(scope, &stored, held).await;
     }
     // The CA in memory may be that of a store that this cluster has inspected before it began another one.
     let known = |known: &mut Held| {
@@ -66,11 +68,9 @@ async fn ensure_authority(scope: &Scope<'_>) -> Result<(), Error> {
             let (signer, made_for) = mint(scope)?;
             let lost = in_use(scope).await?;
             if lost.is_some() {
-                let (namespace, cluster) = (scope.namespace(), scope.name());
-                warn!(
-                    namespace,
-                    cluster, "the key of the CA is lost; a new CA follows"
-                );
+                let (namespace, cluster) = scope.key();
+                let words = "the key of the CA is lost; a new CA follows";
+                warn!(namespace, cluster, "{words}");
             }
             Authorities {
                 signer,
@@ -83,45 +83,44 @@ async fn ensure_authority(scope: &Scope<'_>) -> Result<(), Error> {
 }
 
 /// Advances the CA rotation by one step, unless another operator has done so since this was decided.
-async fn rotate_authority(scope: &Scope<'_>, bundle: &[String]) -> Result<(), Error> {
-    let found = read(scope, &names::ca_secret(scope.name())).await?;
-    let (stored, held) = stored(scope, found.as_ref()).ok_or(AUTHORITY_MOVED)?;
+async fn rotate_authority(scope: &Scope<'_>, bundle: &[String]) -> Result {
+    let (stored, held) = stored(scope).await?.ok_or(AUTHORITY_MOVED)?;
     if held.bundle_sha256() != bundle {
-        return take_up(scope, stored, held).await;
+        return take_up(scope, &stored, held).await;
     }
     let next = held.advanced(|| mint(scope))?;
-    write_authority(scope, Some(stored), &next).await
+    write_authority(scope, Some(&stored), &next).await
 }
 
 /// Makes a CA, and returns it with the value of `spec.tls.rotate` that it is made for.
-fn mint(scope: &Scope<'_>) -> Result<(Pair, Option<String>), Error> {
+fn mint(scope: &Scope<'_>) -> Result<(Pair, Option<String>)> {
     let minted = certificates::authority(&scope.cluster_id, Timestamp::now())?;
     Ok((minted, scope.cluster.spec.tls.rotate.clone()))
 }
 
-fn stored<'a>(scope: &Scope<'_>, found: Option<&'a Secret>) -> Option<(&'a Secret, Authorities)> {
-    let labels = found?.metadata.labels.as_ref()?;
-    let is_ours = labels.get(label::CLUSTER_ID) == Some(&scope.cluster_id);
-    let found = found.filter(|_| is_ours)?;
-    Some((found, secret::authorities(found)?))
+/// Reads the Secret with the CAs of this store.
+async fn stored(scope: &Scope<'_>) -> Result<Option<(Secret, Authorities)>> {
+    let found = read(scope, &names::ca_secret(scope.name())).await?;
+    Ok(found.and_then(|found| ours(scope, found)))
+}
+
+fn ours(scope: &Scope<'_>, found: Secret) -> Option<(Secret, Authorities)> {
+    let is_ours = label_of(&found.metadata, label::CLUSTER_ID) == Some(&scope.cluster_id);
+    let held = secret::authorities(&found).filter(|_| is_ours)?;
+    Some((found, held))
 }
 
 /// Writes the CA, and takes up the one that is stored then: another operator may have written it first.
-async fn write_authority(
-    scope: &Scope<'_>,
-    found: Option<&Secret>,
-    held: &Authorities,
-) -> Result<(), Error> {
+async fn write_authority(scope: &Scope<'_>, found: Option<&Secret>, held: &Authorities) -> Result {
     let wanted = secret::authority(scope.cluster, &scope.cluster_id, held);
     write(scope, found, wanted).await?;
-    let found = read(scope, &names::ca_secret(scope.name())).await?;
-    let (stored, held) = stored(scope, found.as_ref()).ok_or(AUTHORITY_MOVED)?;
-    take_up(scope, stored, held).await
+    let (stored, held) = stored(scope).await?.ok_or(AUTHORITY_MOVED)?;
+    take_up(scope, &stored, held).await
 }
 
 /// Publishes and remembers the stored CA. If it differs from the remembered one, all certificates are checked
 /// again, and those from earlier CAs are renewed.
-async fn take_up(scope: &Scope<'_>, stored: &Secret, held: Authorities) -> Result<(), Error> {
+async fn take_up(scope: &Scope<'_>, stored: &Secret, held: Authorities) -> Result {
     let (now, lives) = (Timestamp::now(), scope.ctx.lives);
     let wanted = secret::authority(scope.cluster, &scope.cluster_id, &held);
     // `whenDeleted` decides whether the CA is deleted with the cluster.
@@ -159,7 +158,7 @@ async fn take_up(scope: &Scope<'_>, stored: &Secret, held: Authorities) -> Resul
 
 /// Returns the CAs that certificates in use depend on, if there are any. None while the store was never
 /// initialized: then its members can get new certificates at once.
-async fn in_use(scope: &Scope<'_>) -> Result<Option<String>, Error> {
+async fn in_use(scope: &Scope<'_>) -> Result<Option<String>> {
     if identity(scope.cluster).is_some_and(|identity| !identity.initialized) {
         return Ok(None);
     }
@@ -172,7 +171,7 @@ async fn in_use(scope: &Scope<'_>) -> Result<Option<String>, Error> {
         // Secrets of an earlier cluster do not count, because garbage collection is about to delete them.
         let found = read(scope, &name).await?;
         let found = found.filter(|found| owner(&found.metadata, scope.uid()) != Owner::Other);
-        bundles.extend(found.and_then(|found| entry(&found, secret::CA_CERTIFICATE)));
+        bundles.extend(found.and_then(|found| entry(&found, CA_CERTIFICATE)));
     }
     // Members that serve still have the certificates of deleted Secrets, and only the ConfigMap tells their CA. Without
     // such members, it may be that of an earlier cluster of this name.
@@ -180,19 +179,19 @@ async fn in_use(scope: &Scope<'_>) -> Result<Option<String>, Error> {
     let is_served = pods.any(|pod| pod.start == Start::Serve && pod.cluster_id == scope.cluster_id);
     if bundles.is_empty() && is_served {
         let name = names::ca_config_map(scope.name());
-        let found = scope.get::<ConfigMap>("CA read", &name).await?;
+        let found = scope.namespace.get::<ConfigMap>("CA read", &name).await?;
         let found = found.filter(|found| secret::is_published_for(&found.metadata, &scope.key()));
-        bundles.extend(found.and_then(|found| found.data?.remove(secret::CA_CERTIFICATE)));
+        bundles.extend(found.and_then(|found| found.data?.remove(CA_CERTIFICATE)));
     }
     let known = joined(&bundles);
     Ok(Some(known).filter(|known| !known.is_empty()))
 }
 
 /// Publishes the CA that clients trust, in a ConfigMap that every pod of the namespace may mount.
-async fn publish(scope: &Scope<'_>, held: &Authorities) -> Result<(), Error> {
+async fn publish(scope: &Scope<'_>, held: &Authorities) -> Result {
     let wanted = secret::ca_config_map(scope.cluster, &held.bundle_pem());
     let name = names::ca_config_map(scope.name());
-    let Some(found) = scope.get::<ConfigMap>("CA read", &name).await? else {
+    let Some(found) = scope.namespace.get::<ConfigMap>("CA read", &name).await? else {
         return create(scope, "CA published", &wanted).await;
     };
     let owner = scope.owner(&found)?;
@@ -212,7 +211,7 @@ async fn publish(scope: &Scope<'_>, held: &Authorities) -> Result<(), Error> {
 
 /// Ensures that a certificate is valid, has all names that it needs and lies beside the current CA bundle. If the key
 /// of its CA is lost, the same one is written beside the current bundle.
-async fn ensure_leaf(scope: &Scope<'_>, leaf: Leaf) -> Result<(), Error> {
+async fn ensure_leaf(scope: &Scope<'_>, leaf: Leaf) -> Result {
     let held = scope.held(|held| held.authorities.clone());
     let held = held.ok_or(Error::Stale {
         doing: "authority read",
@@ -236,9 +235,7 @@ async fn ensure_leaf(scope: &Scope<'_>, leaf: Leaf) -> Result<(), Error> {
         *expires - lives.renew_before > now && needed.is_subset(&names)
     });
     // A Secret without an owner would outlive the cluster, so it is written again.
-    let bundle = found
-        .as_ref()
-        .and_then(|found| entry(found, secret::CA_CERTIFICATE));
+    let bundle = found.as_ref().and_then(|it| entry(it, CA_CERTIFICATE));
     let is_current = owner == Some(Owner::Ours) && bundle == Some(held.bundle_pem());
     let (pair, expires) = match good {
         Some(good) if is_current => good,
@@ -263,21 +260,20 @@ async fn ensure_leaf(scope: &Scope<'_>, leaf: Leaf) -> Result<(), Error> {
 /// Checks, right before a bundle is written, that the stored CA is still the remembered one. Another operator
 /// may have advanced the rotation to a state whose members do not trust our signature. Then the next pass
 /// reads the stored CA first.
-async fn recheck_authority(scope: &Scope<'_>, held: &Authorities) -> Result<(), Error> {
-    let found = read(scope, &names::ca_secret(scope.name())).await?;
-    if stored(scope, found.as_ref()).is_some_and(|(_, stored)| stored == *held) {
+async fn recheck_authority(scope: &Scope<'_>, held: &Authorities) -> Result {
+    if stored(scope).await?.is_some_and(|(_, it)| it == *held) {
         return Ok(());
     }
     scope.held(|known| known.facts.authority = None);
     Err(AUTHORITY_MOVED)
 }
 
-async fn read(scope: &Scope<'_>, name: &str) -> Result<Option<Secret>, Error> {
-    scope.get("secret read", name).await
+async fn read(scope: &Scope<'_>, name: &str) -> Result<Option<Secret>> {
+    scope.namespace.get("secret read", name).await
 }
 
 /// Creates a Secret, or replaces exactly the version that was read.
-async fn write(scope: &Scope<'_>, found: Option<&Secret>, wanted: Secret) -> Result<(), Error> {
+async fn write(scope: &Scope<'_>, found: Option<&Secret>, wanted: Secret) -> Result {
     let Some(found) = found else {
         return create(scope, "secret created", &wanted).await;
     };

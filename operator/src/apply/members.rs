@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use crds::job::JoinStep;
 use crds::status::Survivor;
 use crds::{MemberId, names};
 use futures::future::try_join_all;
@@ -17,8 +18,7 @@ use super::scope::Scope;
 use super::status::write_status;
 use crate::actions::MemberAction;
 use crate::clients::calls::within;
-use crate::error::Error;
-use crate::jobs::steps::{ChangeStep, Steps};
+use crate::error::{Error, Result};
 use crate::world::{Guard, Report, Told, identity, short};
 
 /// Time limit of a call, which waits until its change is committed. After a timeout the next report shows the
@@ -27,7 +27,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// Pause after a failed format order, before it is given again.
 const FORMAT_RETRY: Duration = Duration::from_secs(1);
 
-pub async fn act(scope: &Scope<'_>, action: &MemberAction) -> Result<(), Error> {
+pub async fn act(scope: &Scope<'_>, action: &MemberAction) -> Result {
     let named = |members: &[MemberId]| members.iter().map(|member| named(scope, *member)).collect();
     match action {
         MemberAction::ConfirmLoss(survivors) => {
@@ -81,12 +81,8 @@ pub async fn act(scope: &Scope<'_>, action: &MemberAction) -> Result<(), Error> 
 }
 
 /// Says who may do what. A store that serves keeps its last rules if these have a mistake, which a condition then tells.
-async fn set_access(
-    scope: &Scope<'_>,
-    member: MemberId,
-    rules: &Option<String>,
-) -> Result<(), Error> {
-    let issuer = scope.observed.rules.signer.issuer();
+async fn set_access(scope: &Scope<'_>, member: MemberId, rules: &Option<String>) -> Result {
+    let issuer = scope.observed.signer.issuer();
     let request = v1::SetAccessRequest {
         access: access::message(scope.cluster, issuer),
     };
@@ -112,13 +108,13 @@ async fn set_access(
             rules: rules.clone(),
             refused: mistake,
         };
-        scope.held(|held| held.told_rules = Some(told));
+        scope.held(|held| held.answers.told_rules = Some(told));
     }
     Ok(())
 }
 
 /// Formats a volume in the background, because that takes a while.
-fn format(scope: &Scope<'_>, member: MemberId, volume_uid: &str) -> Result<(), Error> {
+fn format(scope: &Scope<'_>, member: MemberId, volume_uid: &str) -> Result {
     let identity = v1::Identity {
         cluster_id: scope.cluster_id.clone(),
         incarnation: u32::from(member.incarnation()),
@@ -144,23 +140,23 @@ fn format(scope: &Scope<'_>, member: MemberId, volume_uid: &str) -> Result<(), E
 }
 
 /// Reserves member ids through the Raft log, and records them in status before anything is created for them.
-async fn reserve(scope: &Scope<'_>, leader: MemberId, count: u32) -> Result<(), Error> {
+async fn reserve(scope: &Scope<'_>, leader: MemberId, count: u32) -> Result {
     let doing = "reserve members";
     let mut status = scope.cluster.status.clone().unwrap_or_default();
     let operation = status.operation.as_mut().ok_or(Error::Stale { doing })?;
+    let step = operation.job.joining().ok_or(Error::Stale { doing })?;
     let request = v1::ReserveMembersRequest {
         operation_id: operation.id.clone(),
         count,
     };
     let reserve = async |to: &mut Client| to.reserve_members(request).await;
     let reserved = ask(scope, leader, doing, reserve).await?;
-    operation.members = reserved.member_ids.into_iter().map(MemberId).collect();
-    operation.step = ChangeStep::CreateMembers.stored();
+    *step = JoinStep::CreateMembers(reserved.member_ids.into_iter().map(MemberId).collect());
     write_status(scope.ctx, scope.cluster, status).await
 }
 
 /// Asks a survivor again. Returns an error unless its log still ends where it did and it leads no quorum.
-async fn confirm(scope: &Scope<'_>, survivor: &Survivor) -> Result<(), Error> {
+async fn confirm(scope: &Scope<'_>, survivor: &Survivor) -> Result {
     let doing = "survivors asked again";
     let first = async |to: &mut Client| {
         let stream = to.watch_status(v1::WatchStatusRequest {}).await?;
@@ -179,7 +175,7 @@ async fn change_membership(
     guard: &Guard,
     change: Change,
     doing: &'static str,
-) -> Result<(), Error> {
+) -> Result {
     let request = v1::ChangeMembershipRequest {
         change: Some(change),
         expected_membership: Some(v1::LogId {
@@ -193,12 +189,12 @@ async fn change_membership(
 }
 
 fn named(scope: &Scope<'_>, member: MemberId) -> v1::Member {
-    let name = names::member_host(scope.name(), scope.namespace(), member);
+    let name = names::member_host(scope.name(), scope.namespace.name, member);
     v1::Member { id: member.0, name }
 }
 
 /// Returns a client over the connection of the member's status stream.
-fn client(scope: &Scope<'_>, member: MemberId, doing: &'static str) -> Result<Client, Error> {
+fn client(scope: &Scope<'_>, member: MemberId, doing: &'static str) -> Result<Client> {
     let client = scope.ctx.members.client(&scope.key(), member);
     client.ok_or(Error::NotConnected { member, doing })
 }
@@ -209,7 +205,7 @@ async fn ask<T>(
     member: MemberId,
     doing: &'static str,
     call: impl AsyncFnOnce(&mut Client) -> Result<Response<T>, Status>,
-) -> Result<T, Error> {
+) -> Result<T> {
     let mut client = client(scope, member, doing)?;
     let answer = within(CALL_TIMEOUT, call(&mut client)).await;
     let answer = answer.map_err(refused(member, doing))?;

@@ -23,24 +23,23 @@ pub mod status;
 mod volumes;
 mod writes;
 
-use crds::MemberId;
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use tracing::info;
 
-use crate::actions::{Action, Cost, MemberAction, PodAction};
-use crate::clients::objects::{listed, recheck};
-use crate::error::{Error, kubernetes};
+use crate::actions::{Action, Recheck};
+use crate::error::{Error, Result, kubernetes};
 use crate::observe::objects as seen;
 use crate::world::{Budget, Pod as SeenPod};
 
 pub use scope::Scope;
 
-pub async fn apply(scope: &Scope<'_>, actions: &[Action]) -> Result<(), Error> {
+pub async fn apply(scope: &Scope<'_>, actions: &[Action]) -> Result {
     let mut refused = None;
     for alike in actions.chunk_by(|one, other| one.row().kind == other.row().kind) {
-        recheck(&scope.ctx.client, "cluster read again", scope.cluster).await?;
+        let doing = "cluster read again";
+        scope.namespace.recheck(doing, scope.cluster).await?;
         let done = join_all(alike.iter().map(|action| perform(scope, action)));
         for (action, done) in alike.iter().zip(done.await) {
             match done {
@@ -54,8 +53,11 @@ pub async fn apply(scope: &Scope<'_>, actions: &[Action]) -> Result<(), Error> {
     refused.map_or(Ok(()), Err)
 }
 
-async fn perform(scope: &Scope<'_>, action: &Action) -> Result<(), Error> {
-    check(scope, action).await?;
+async fn perform(scope: &Scope<'_>, action: &Action) -> Result {
+    let row = action.row();
+    for fact in &row.rechecks {
+        recheck(scope, fact).await?;
+    }
     let outcome = match action {
         Action::Certificate(action) => certificates::act(scope, action).await,
         Action::Object(action) => objects::act(scope, action).await,
@@ -64,43 +66,33 @@ async fn perform(scope: &Scope<'_>, action: &Action) -> Result<(), Error> {
         Action::Member(action) => members::act(scope, action).await,
         Action::Backup(action) => backups::act(scope, action).await,
     };
-    let row = action.row();
     scope.ctx.metrics.action(row.kind, outcome.is_ok());
     if outcome.is_ok() && row.is_news {
-        info!(namespace = scope.namespace(), cluster = scope.name(), %action, "done");
+        info!(namespace = scope.namespace.name, cluster = scope.name(), %action, "done");
         scope.ctx.events.done(scope.cluster, action);
     }
     outcome
 }
 
-/// Reads again, uncached, what the safety of an action depends on.
-async fn check(scope: &Scope<'_>, action: &Action) -> Result<(), Error> {
-    match action {
-        Action::Pod(PodAction::Create {
-            member, volume_uid, ..
-        }) => volumes::recheck(scope, *member, volume_uid).await,
-        Action::Member(MemberAction::SetVoters(_, voters)) => {
-            check_budget(scope, |budget, pods| budget.allows(voters, pods.iter())).await
+async fn recheck(scope: &Scope<'_>, fact: &Recheck) -> Result {
+    match fact {
+        Recheck::Volume(member, uid) => volumes::recheck(scope, *member, uid).await,
+        Recheck::Voters(voters) => {
+            check_budget(scope, |budget, pods| budget.allows(voters, pods)).await
         }
-        // A single voter has no budget, and no other voter could stand in for it.
-        Action::Pod(
-            PodAction::SetImage {
-                pod,
-                cost: Cost::Vote { of },
-                ..
-            }
-            | PodAction::Renew(pod, Cost::Vote { of }),
-        ) if of.len() > 1 => {
-            check_budget(scope, |budget, pods| {
-                budget.spares(pod.member, of, pods.iter())
-            })
-            .await
+        Recheck::Spared(member, of) => {
+            check_budget(scope, |budget, pods| budget.spares(*member, of, pods)).await
         }
-        _ => Ok(()),
-    }?;
-    match action.succession() {
-        Some((from, to)) => check_pods(scope, from, to).await,
-        None => Ok(()),
+        // Two incarnations must not run side by side without the user's consent.
+        Recheck::EarlierPodsGone { source, new } => {
+            let doing = "pods listed again";
+            let accepted = &scope.cluster.spec.recovery.accept_unconfirmed;
+            let mut earlier = pods(scope, doing).await?.into_iter().map(|pod| pod.member);
+            let is_left = earlier.any(|it| {
+                it.incarnation() < new.incarnation() && (it == *source || !accepted.contains(&it))
+            });
+            (!is_left).then_some(()).ok_or(Error::Stale { doing })
+        }
     }
 }
 
@@ -110,10 +102,10 @@ async fn check(scope: &Scope<'_>, action: &Action) -> Result<(), Error> {
 async fn check_budget(
     scope: &Scope<'_>,
     allows: impl FnOnce(&Budget, &[SeenPod]) -> bool,
-) -> Result<(), Error> {
+) -> Result {
     let doing = "budget read again";
     let name = crds::names::disruption_budget(scope.name());
-    let budget = scope.get::<PodDisruptionBudget>(doing, &name);
+    let budget = scope.namespace.get::<PodDisruptionBudget>(doing, &name);
     let (budget, pods) = tokio::try_join!(budget, pods(scope, doing))?;
     let is_allowed = budget.is_some_and(|found| {
         let is_any_fenced = scope.observed.is_any_fenced();
@@ -122,21 +114,8 @@ async fn check_budget(
     is_allowed.then_some(()).ok_or(Error::Stale { doing })
 }
 
-/// Checks that no pod of an earlier incarnation is left, except those that the user has accepted. Two incarnations must
-/// not run side by side without the user's consent.
-async fn check_pods(scope: &Scope<'_>, from: MemberId, to: MemberId) -> Result<(), Error> {
-    let doing = "pods listed again";
-    let accepted = &scope.cluster.spec.recovery.accept_unconfirmed;
-    let pods = pods(scope, doing).await?;
-    let mut earlier = pods.iter().map(|pod| pod.member);
-    let is_left = earlier.any(|member| {
-        member.incarnation() < to.incarnation() && (member == from || !accepted.contains(&member))
-    });
-    (!is_left).then_some(()).ok_or(Error::Stale { doing })
-}
-
-async fn pods(scope: &Scope<'_>, doing: &'static str) -> Result<Vec<SeenPod>, Error> {
-    let found = listed::<Pod>(&scope.ctx.client, scope.cluster).await;
+async fn pods(scope: &Scope<'_>, doing: &'static str) -> Result<Vec<SeenPod>> {
+    let found = scope.namespace.listed::<Pod>(scope.name()).await;
     let found = found.map_err(kubernetes(doing))?;
     let pods = found.iter().filter_map(|pod| seen::pod(pod, ""));
     Ok(pods.collect())

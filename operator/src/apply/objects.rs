@@ -1,20 +1,20 @@
 //! Writes Services, the account, owner references and the disruption budget.
 
 use crds::{TaskStoreCluster, names};
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service, ServiceAccount};
-use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim as Claim, Pod, Service, ServiceAccount};
+use k8s_openapi::api::policy::v1::PodDisruptionBudget as Budget;
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
 use serde_json::json;
 
 use super::scope::Scope;
-use super::writes::{create, delete, patch, replace};
+use super::writes::{create, patch, replace};
 use crate::actions::{Fixture, ObjectAction, Owned};
-use crate::error::{Error, kubernetes};
+use crate::error::{Error, Result};
 use crate::resources::{self, disruption_budget, service};
 use crate::world::Owner;
 
-pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result<(), Error> {
+pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result {
     let cluster = scope.cluster;
     let budget = |min_available| {
         disruption_budget::build(cluster, min_available, scope.observed.is_any_fenced())
@@ -33,10 +33,8 @@ pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result<(), Error> 
                 return Ok(());
             };
             let (doing, name) = ("service repaired", wanted.name_any());
-            let found = scope.api::<Service>().get_metadata_opt(&name).await;
-            let found = found.map_err(kubernetes(doing))?;
-            let found = found.ok_or(Error::Stale { doing })?;
-            let change = service::repair(&found.metadata, &wanted);
+            let found = scope.namespace.metadata::<Service>(doing, &name).await?;
+            let change = service::repair(&found.ok_or(Error::Stale { doing })?, &wanted);
             patch::<Service>(scope, doing, &name, version, change).await
         }
         ObjectAction::SetOwner {
@@ -49,9 +47,7 @@ pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result<(), Error> 
             let change = json!({ "metadata": { "ownerReferences": references.as_slice() } });
             let doing = "owner set";
             match kind {
-                Owned::Volume => {
-                    patch::<PersistentVolumeClaim>(scope, doing, name, version, change).await
-                }
+                Owned::Volume => patch::<Claim>(scope, doing, name, version, change).await,
                 Owned::Pod => patch::<Pod>(scope, doing, name, version, change).await,
                 Owned::Fixture(Fixture::ServiceAccount) => {
                     patch::<ServiceAccount>(scope, doing, name, version, change).await
@@ -76,7 +72,8 @@ pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result<(), Error> 
         }
         ObjectAction::DeleteBudget { uid } => {
             let name = names::disruption_budget(scope.name());
-            delete::<PodDisruptionBudget>(scope, "budget deleted", &name, uid, None).await
+            let (namespace, doing) = (scope.namespace, "budget deleted");
+            namespace.delete::<Budget>(doing, &name, uid, None).await
         }
     }
 }

@@ -9,13 +9,13 @@ use serde_json::{Value, json};
 
 use super::scope::Scope;
 use super::volumes;
-use super::writes::{create, delete, patch};
+use super::writes::{create, patch};
 use crate::actions::PodAction;
-use crate::error::{Error, outdated};
+use crate::error::{Error, Result, outdated};
 use crate::resources::{placement::Place, pod, sidecar};
 use crate::world::{Seen, Start};
 
-pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result<(), Error> {
+pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
     let name = |pod: &Seen| names::pod(scope.name(), pod.member);
     match action {
         PodAction::Create {
@@ -24,10 +24,7 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result<(), Error> {
             start,
             is_voter,
         } => {
-            let status = scope.cluster.status.as_ref();
-            let operation = status.and_then(|status| status.operation.as_ref());
-            let joins = operation.filter(|operation| operation.members.contains(member));
-            let doing = "pod created";
+            let (doing, volume) = ("pod created", volumes::name(scope, *member));
             let restore = scope.observed.restore_order(scope.cluster);
             let restore = restore.filter(|_| *start == Start::Restore);
             if *start == Start::Restore && restore.is_none() {
@@ -36,13 +33,10 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result<(), Error> {
             let identity = pod::Identity {
                 cluster_id: &scope.cluster_id,
                 member: *member,
-                volume: &volumes::name(scope, *member),
+                volume: &volume,
                 volume_uid,
                 restore,
-                place: Place {
-                    replaces: joins.and_then(|operation| operation.replaces),
-                    has_zones: scope.observed.has_zones,
-                },
+                place: Place::of(scope.cluster, scope.observed, *member),
             };
             let image = pod::image(scope.cluster, &scope.observed.default_image);
             let pod = pod::build(scope.cluster, &identity, image, *start, *is_voter);
@@ -52,13 +46,8 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result<(), Error> {
             let change = json!({ "metadata": { "labels": { label::VOTER: label::TRUE } } });
             patch::<Pod>(scope, "voter label set", &name(pod), &pod.version, change).await
         }
-        PodAction::Delete(pod, _) => {
-            delete::<Pod>(scope, "pod deleted", &name(pod), &pod.uid, None).await
-        }
-        PodAction::Renew(pod, _) => {
-            let version = Some(pod.version.as_str());
-            delete::<Pod>(scope, "pod deleted", &name(pod), &pod.uid, version).await
-        }
+        PodAction::Delete(pod, _) => delete(scope, pod, None).await,
+        PodAction::Renew(pod, _) => delete(scope, pod, Some(&pod.version)).await,
         PodAction::SetImage {
             pod,
             image,
@@ -103,6 +92,14 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result<(), Error> {
     }
 }
 
+async fn delete(scope: &Scope<'_>, pod: &Seen, version: Option<&str>) -> Result {
+    let (name, doing) = (names::pod(scope.name(), pod.member), "pod deleted");
+    let deleted = scope
+        .namespace
+        .delete::<Pod>(doing, &name, &pod.uid, version);
+    deleted.await
+}
+
 /// Sets images, given by list and name of their containers. The patch names only what changes, so that what others added
 /// to the pod stays.
 async fn set_images<'a>(
@@ -111,7 +108,7 @@ async fn set_images<'a>(
     pod: &Seen,
     annotations: Value,
     images: impl IntoIterator<Item = (&'static str, &'a str, &'a str)>,
-) -> Result<(), Error> {
+) -> Result {
     let mut spec = BTreeMap::<_, Vec<Value>>::new();
     for (list, name, image) in images {
         let containers = spec.entry(list).or_default();
@@ -121,6 +118,10 @@ async fn set_images<'a>(
     // A merge patch would replace the whole list of containers.
     let change = Patch::Strategic(json!({ "metadata": metadata, "spec": spec }));
     let (name, how) = (names::pod(scope.name(), pod.member), PatchParams::default());
-    let patched = scope.api::<Pod>().patch(&name, &how, &change).await;
+    let patched = scope
+        .namespace
+        .api::<Pod>()
+        .patch(&name, &how, &change)
+        .await;
     patched.map(drop).map_err(outdated(doing))
 }

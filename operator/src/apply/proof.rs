@@ -2,31 +2,31 @@
 //! server, an admission policy or the namespace's security standard refuses never replaces a running one. Nor does a pod
 //! for which a quota leaves no room.
 
-use crds::conditions::get;
+use crds::conditions::message;
 use crds::names;
 use crds::{ConditionType, Reason, TaskStoreCluster, TaskStoreClusterSpec, Violation};
 use k8s_openapi::api::core::v1::Pod;
+use kube::Client;
 use kube::api::PostParams;
-use kube::{Api, Client, ResourceExt};
 
-use crate::clients::objects::listed;
-use crate::error::{Error, kubernetes, reason};
+use crate::clients::objects::Namespace;
+use crate::error::{Result, is_refusal, kubernetes, reason};
 use crate::observe::objects as seen;
 use crate::resources::pod::Identity;
 use crate::resources::{self, blame, inputs, quota};
-use crate::world::{Life, Pod as SeenPod, PodPhase, Start, cluster_name, identity, uid};
+use crate::world::{
+    Life, Pod as SeenPod, PodPhase, Start, cluster_name, identity, is_looked_after, recorded, uid,
+};
 
 /// Whether the spec is still to be checked. That happens once: not again after this process has proven it, or after
 /// status shows that it was taken up. Nothing is sent while the cluster is paused.
 pub fn is_due(cluster: &TaskStoreCluster, proven_generation: Option<i64>) -> bool {
-    let status = cluster.status.clone().unwrap_or_default();
-    let progressing = get(&status.conditions, ConditionType::Progressing);
-    let is_refused = progressing.is_some_and(|known| known.reason == Reason::InvalidSpec.as_str());
+    let (status, kind) = (recorded(cluster), ConditionType::Progressing);
+    let is_refused = message(&status.conditions, kind, Reason::InvalidSpec).is_some();
     let generation = cluster.metadata.generation;
     let is_taken_up = status.observed_generation == generation && !is_refused;
     let is_proven = proven_generation.is_some() && proven_generation == generation;
-    let is_looked_after = cluster.metadata.deletion_timestamp.is_none() && !cluster.spec.paused;
-    is_looked_after && !is_taken_up && !is_proven
+    is_looked_after(cluster) && !is_taken_up && !is_proven
 }
 
 /// Returns why the API server refuses a pod of this spec, with the field, or none if it accepts one. `kept` is the last
@@ -36,7 +36,7 @@ pub async fn refused(
     cluster: &TaskStoreCluster,
     kept: Option<&TaskStoreClusterSpec>,
     default_image: &str,
-) -> Result<Option<Violation>, Error> {
+) -> Result<Option<Violation>> {
     // The pod of a spec without any field needs no proof either.
     let changed = inputs::changed(kept.unwrap_or(&Default::default()), &cluster.spec);
     if changed.is_empty() {
@@ -82,15 +82,15 @@ async fn without_room(
     client: &Client,
     cluster: &TaskStoreCluster,
     pod: &Pod,
-) -> Result<Option<String>, Error> {
+) -> Result<Option<String>> {
     // A limit on the size of pods may refuse the pod for all members. Then at least the first member must fit.
     for count in [usize::try_from(cluster.spec.replicas).unwrap_or(1), 1] {
         let Err(words) = dry_run(client, &quota::times(pod.clone(), count)).await? else {
             break;
         };
         if words.contains(quota::EXCEEDED) {
-            let pods = listed::<Pod>(client, cluster).await;
-            let mut pods = pods.map_err(kubernetes("pods listed"))?;
+            let pods = Namespace::of(client, cluster).listed::<Pod>(cluster_name(cluster));
+            let mut pods = pods.await.map_err(kubernetes("pods listed"))?;
             let counts = |pod: SeenPod| pod.life == Life::Present && pod.phase != PodPhase::Ended;
             pods.retain(|pod| seen::pod(pod, "").is_some_and(counts));
             pods.truncate(count);
@@ -101,14 +101,13 @@ async fn without_room(
 }
 
 /// Returns the pod that the API server would make, or its reason against it.
-async fn dry_run(client: &Client, pod: &Pod) -> Result<Result<Pod, String>, Error> {
-    let pods: Api<Pod> = Api::namespaced(client.clone(), &pod.namespace().unwrap_or_default());
+async fn dry_run(client: &Client, pod: &Pod) -> Result<Result<Pod, String>> {
     let how = PostParams {
         dry_run: true,
         ..PostParams::default()
     };
-    match pods.create(&how, pod).await {
-        Err(kube::Error::Api(answer)) if matches!(answer.code, 400 | 403 | 422) => {
+    match Namespace::of(client, pod).api().create(&how, pod).await {
+        Err(kube::Error::Api(answer)) if is_refusal(&answer) => {
             Ok(Err(reason(&answer.message).to_owned()))
         }
         made => made.map(Ok).map_err(kubernetes("template proven")),

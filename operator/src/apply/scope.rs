@@ -3,20 +3,20 @@
 use crds::TaskStoreCluster;
 use crds::names::label;
 use kube::api::ObjectMeta;
-use kube::{Api, Resource, ResourceExt};
+use kube::{Resource, ResourceExt};
 
-use crate::clients::objects::Namespaced;
+use crate::clients::objects::Namespace;
 use crate::context::{Context, Held};
-use crate::error::{Error, kubernetes};
+use crate::error::{Error, Result};
 use crate::observe::objects::owner;
-use crate::world::{
-    Key, Observed, Owner, VolumeState, cluster_name, identity, key, namespace, uid,
-};
+use crate::resources::label_of;
+use crate::world::{Key, Observed, Owner, VolumeState, cluster_name, identity, key, uid};
 
 pub struct Scope<'a> {
     pub ctx: &'a Context,
     pub cluster: &'a TaskStoreCluster,
     pub observed: &'a Observed,
+    pub namespace: Namespace<'a>,
     /// Id of the cluster's store: the recorded one, or the one on the labels of volumes that are being taken over.
     pub cluster_id: String,
 }
@@ -27,22 +27,17 @@ impl<'a> Scope<'a> {
         let in_use = volumes.find(|volume| volume.state != VolumeState::Retired);
         let known = identity(cluster).map(|identity| &identity.cluster_id);
         let known = known.or(in_use.map(|volume| &volume.cluster_id));
-        let cluster_id = known.or(cluster.metadata.uid.as_ref()).cloned();
-        let cluster_id = cluster_id.unwrap_or_default();
         Self {
             ctx,
             cluster,
             observed,
-            cluster_id,
+            namespace: Namespace::of(&ctx.client, cluster),
+            cluster_id: known.map_or(uid(cluster), String::as_str).to_owned(),
         }
     }
 
     pub fn name(&self) -> &str {
         cluster_name(self.cluster)
-    }
-
-    pub fn namespace(&self) -> &str {
-        namespace(self.cluster)
     }
 
     pub fn uid(&self) -> &str {
@@ -58,22 +53,8 @@ impl<'a> Scope<'a> {
         self.ctx.held(&self.key(), read)
     }
 
-    pub fn api<K: Namespaced>(&self) -> Api<K> {
-        Api::namespaced(self.ctx.client.clone(), self.namespace())
-    }
-
-    /// Reads an object, uncached.
-    pub async fn get<K: Namespaced>(
-        &self,
-        doing: &'static str,
-        name: &str,
-    ) -> Result<Option<K>, Error> {
-        let found = self.api::<K>().get_opt(name).await;
-        found.map_err(kubernetes(doing))
-    }
-
     /// Returns the owner of an object, or an error while that is an earlier cluster of this name.
-    pub fn owner<K: Resource<DynamicType = ()>>(&self, found: &K) -> Result<Owner, Error> {
+    pub fn owner<K: Resource<DynamicType = ()>>(&self, found: &K) -> Result<Owner> {
         match owner(found.meta(), self.uid()) {
             Owner::Other => Err(Error::Earlier {
                 kind: K::kind(&()).into_owned(),
@@ -85,8 +66,6 @@ impl<'a> Scope<'a> {
 
     /// Whether an object was made for a cluster of this name.
     pub fn is_labelled(&self, found: &ObjectMeta) -> bool {
-        let labels = found.labels.as_ref();
-        let cluster = labels.and_then(|labels| labels.get(label::CLUSTER));
-        cluster.is_some_and(|cluster| cluster == self.name())
+        label_of(found, label::CLUSTER) == Some(self.name())
     }
 }

@@ -2,15 +2,15 @@
 
 use crds::{TaskStoreCluster, TaskStoreClusterStatus};
 
-use crate::clients::objects::replace_status;
+use crate::clients::objects::Namespace;
 use crate::context::Context;
-use crate::error::Error;
-use crate::world::{Key, key};
+use crate::error::{Error, Result};
+use crate::world::key;
 
 /// Whether our own last status update has replaced this version of the cluster.
-pub fn is_overtaken(ctx: &Context, cluster: &TaskStoreCluster, key: &Key) -> bool {
+pub fn is_overtaken(ctx: &Context, cluster: &TaskStoreCluster) -> bool {
     let seen = &cluster.metadata.resource_version;
-    seen.is_some() && ctx.held(key, |held| held.replaced_version == *seen)
+    seen.is_some() && ctx.held(&key(cluster), |held| held.replaced_version == *seen)
 }
 
 /// Writes the status if it differs, and only onto the version that it was computed from.
@@ -18,24 +18,22 @@ pub async fn write_status(
     ctx: &Context,
     cluster: &TaskStoreCluster,
     status: TaskStoreClusterStatus,
-) -> Result<(), Error> {
+) -> Result {
     if cluster.status.as_ref() == Some(&status) {
         return Ok(());
     }
-    let key = key(cluster);
     let replaced = &cluster.metadata.resource_version;
-    if is_overtaken(ctx, cluster, &key) {
+    if is_overtaken(ctx, cluster) {
         // This pass has already written a status of its own, for example to record reserved member ids.
         return Err(Error::Stale { doing: "status" });
     }
     let mut wanted = cluster.clone();
-    wanted.status = Some(status);
-    ctx.metrics.status_written();
-    let version = replace_status(&ctx.client, "status", &wanted).await?;
-    if let Some(status) = &wanted.status {
-        ctx.events.written(cluster, status);
-    }
-    ctx.held(&key, |held| {
+    wanted.status = Some(status.clone());
+    ctx.metrics.status_writes.inc();
+    let namespace = Namespace::of(&ctx.client, cluster);
+    let version = namespace.replace_status("status", &wanted).await?;
+    ctx.events.written(cluster, &status);
+    ctx.held(&key(cluster), |held| {
         held.replaced_version = replaced.clone().filter(|_| version != *replaced);
     });
     Ok(())

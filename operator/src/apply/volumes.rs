@@ -4,21 +4,20 @@
 use crds::names::{self, annotation, label};
 use crds::{MemberId, TaskStoreCluster, quantity};
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim as Claim;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 use tracing::warn;
 
 use super::scope::Scope;
-use super::writes::{create, delete, patch};
+use super::writes::{create, patch};
 use crate::actions::VolumeAction;
-use crate::error::{Error, kubernetes, reason};
+use crate::error::{Error, Result, reason};
 use crate::observe::objects::{is_taken, volume as read};
-use crate::resources;
-use crate::world::{Life, Refused, Seen, VolumeState, short};
+use crate::resources::{self, label_of};
+use crate::world::{Refused, Seen, short};
 
-pub async fn act(scope: &Scope<'_>, action: &VolumeAction) -> Result<(), Error> {
+pub async fn act(scope: &Scope<'_>, action: &VolumeAction) -> Result {
     let labels = |labels: Value| json!({ "metadata": { "labels": labels } });
     match action {
         VolumeAction::Create(member) => {
@@ -56,14 +55,17 @@ async fn change_claim(
     doing: &'static str,
     volume: &Seen,
     change: Value,
-) -> Result<(), Error> {
+) -> Result {
     let name = name(scope, volume.member);
-    patch::<PersistentVolumeClaim>(scope, doing, &name, &volume.version, change).await
+    patch::<Claim>(scope, doing, &name, &volume.version, change).await
 }
 
-async fn remove(scope: &Scope<'_>, volume: &Seen, version: Option<&str>) -> Result<(), Error> {
-    let name = name(scope, volume.member);
-    delete::<PersistentVolumeClaim>(scope, "volume deleted", &name, &volume.uid, version).await
+async fn remove(scope: &Scope<'_>, volume: &Seen, version: Option<&str>) -> Result {
+    let (name, uid) = (name(scope, volume.member), &volume.uid);
+    let namespace = scope.namespace;
+    namespace
+        .delete::<Claim>("volume deleted", &name, uid, version)
+        .await
 }
 
 /// Returns the name of the claim that has the member's id. After a recovery a claim may be named after
@@ -76,7 +78,7 @@ pub fn name(scope: &Scope<'_>, member: MemberId) -> String {
 }
 
 /// Enlarges a volume. A refusal is remembered instead of returned, because the plan decides when to try again.
-async fn grow(scope: &Scope<'_>, volume: &Seen, size: &str) -> Result<(), Error> {
+async fn grow(scope: &Scope<'_>, volume: &Seen, size: &str) -> Result {
     let change = json!({ "spec": { "resources": { "requests": { "storage": size } } } });
     let grown = change_claim(scope, "volume grown", volume, change).await;
     let refusal = grown.as_ref().err().and_then(Error::answer);
@@ -90,33 +92,31 @@ async fn grow(scope: &Scope<'_>, volume: &Seen, size: &str) -> Result<(), Error>
     };
     let (member, words) = (short(volume.member), &refused.words);
     warn!(member, words, "volume not grown");
-    scope.held(|held| held.refused_growth.insert(volume.member, refused));
+    scope.held(|held| held.answers.refused_growth.insert(volume.member, refused));
     Ok(())
 }
 
 /// Labels the claim as the volume of `member`. The claim may have no labels of ours yet, so it is read here,
 /// and not watched before. A claim that a living cluster uses is refused.
-async fn take(scope: &Scope<'_>, claim: &str, member: MemberId) -> Result<(), Error> {
+async fn take(scope: &Scope<'_>, claim: &str, member: MemberId) -> Result {
     let doing = "claim taken";
     let unfit = |why: &str| Error::ClaimUnfit {
         claim: claim.to_owned(),
         why: why.to_owned(),
     };
-    let claims = scope.api::<PersistentVolumeClaim>();
-    let found = claims.get_metadata_opt(claim).await;
-    let found = found.map_err(kubernetes(doing))?;
-    let meta = found.ok_or_else(|| unfit("it is not there"))?.metadata;
+    let found = scope.namespace.metadata::<Claim>(doing, claim).await?;
+    let meta = found.ok_or_else(|| unfit("it is not there"))?;
     if meta.deletion_timestamp.is_some() {
         return Err(unfit("it is being deleted"));
     }
-    let labels = meta.labels.as_ref();
-    let labelled = labels.and_then(|labels| labels.get(label::CLUSTER_ID));
-    if is_taken(&meta) && labelled.is_some_and(|id| id == scope.uid()) {
+    if is_taken(&meta) && label_of(&meta, label::CLUSTER_ID) == Some(scope.uid()) {
         return Ok(());
     }
-    if let Some(user) = user(&meta, scope.name()) {
-        let found = scope.api::<TaskStoreCluster>().get_metadata_opt(user).await;
-        if found.map_err(kubernetes(doing))?.is_some() {
+    let is_retired = label_of(&meta, label::RETIRED) == Some(label::TRUE);
+    let user = label_of(&meta, label::CLUSTER).filter(|it| *it != scope.name() && !is_retired);
+    if let Some(user) = user {
+        let found = scope.namespace.metadata::<TaskStoreCluster>(doing, user);
+        if found.await?.is_some() {
             return Err(unfit(&format!("the TaskStoreCluster {user} uses it")));
         }
     }
@@ -126,29 +126,16 @@ async fn take(scope: &Scope<'_>, claim: &str, member: MemberId) -> Result<(), Er
     let annotations = json!({ annotation::TAKEN: meta.uid, annotation::KEPT: null });
     let change = json!({ "metadata": { "labels": labels, "annotations": annotations } });
     let version = meta.resource_version.unwrap_or_default();
-    patch::<PersistentVolumeClaim>(scope, doing, claim, &version, change).await
-}
-
-/// Returns the name of another cluster that the claim is labelled for as a volume in use.
-fn user<'a>(claim: &'a ObjectMeta, own: &str) -> Option<&'a str> {
-    let labels = claim.labels.as_ref()?;
-    let is_retired = labels.get(label::RETIRED).map(String::as_str) == Some(label::TRUE);
-    let cluster = labels.get(label::CLUSTER)?;
-    (cluster != own && !is_retired).then_some(cluster)
+    patch::<Claim>(scope, doing, claim, &version, change).await
 }
 
 /// Checks, uncached, that a member's volume is the expected one and not retired. A member on a retired volume
 /// would ask for votes that nobody gives it. Members on exchanged volumes may have lost acknowledged entries,
 /// and could elect each other.
-pub async fn recheck(scope: &Scope<'_>, member: MemberId, uid: &str) -> Result<(), Error> {
+pub async fn recheck(scope: &Scope<'_>, member: MemberId, uid: &str) -> Result {
     let doing = "volume read again";
-    let found = scope.get(doing, &name(scope, member)).await?;
+    let found = scope.namespace.get(doing, &name(scope, member)).await?;
     let volume = found.as_ref().and_then(|claim| read(claim, ""));
-    let is_the_one = volume.is_some_and(|volume| {
-        volume.uid == uid
-            && volume.member == member
-            && volume.state != VolumeState::Retired
-            && volume.life == Life::Present
-    });
-    is_the_one.then_some(()).ok_or(Error::Stale { doing })
+    let volume = volume.filter(|it| it.uid == uid && it.member == member && it.is_in_use());
+    volume.map(drop).ok_or(Error::Stale { doing })
 }

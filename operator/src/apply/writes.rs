@@ -1,33 +1,32 @@
-//! Creates, changes and deletes objects of any kind. A change is refused if its object has moved since.
+//! Creates and changes objects of any kind. A change is refused if its object has moved since.
 
 use std::collections::BTreeMap;
 
 use crds::template::TemplateMetadata;
 use kube::ResourceExt;
-use kube::api::{DeleteParams, ObjectMeta, Patch, PatchParams, PostParams, Preconditions};
+use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 
 use super::scope::Scope;
 use crate::clients::objects::Namespaced;
-use crate::error::{Error, kubernetes, outdated};
+use crate::error::{Error, Result, kubernetes, outdated};
 use crate::resources::add_metadata;
 
 /// Start of the keys of our own labels and annotations.
 const OURS: &str = "taskstore.dev/";
 
 /// Creates an object. Succeeds as well if the object already exists and belongs to this cluster.
-pub async fn create<K: Namespaced>(
-    scope: &Scope<'_>,
-    doing: &'static str,
-    object: &K,
-) -> Result<(), Error> {
-    let api = scope.api::<K>();
-    match api.create(&PostParams::default(), object).await {
+pub async fn create<K: Namespaced>(scope: &Scope<'_>, doing: &'static str, object: &K) -> Result {
+    match scope
+        .namespace
+        .api()
+        .create(&PostParams::default(), object)
+        .await
+    {
         Err(kube::Error::Api(status)) if status.is_already_exists() => {
             let (kind, name) = (K::kind(&()).into_owned(), object.name_any());
-            let found = api.get_metadata_opt(&name).await;
-            let found = found.map_err(kubernetes(doing))?;
-            let is_ours = found.is_none_or(|found| scope.is_labelled(&found.metadata));
+            let found = scope.namespace.metadata::<K>(doing, &name).await?;
+            let is_ours = found.is_none_or(|found| scope.is_labelled(&found));
             is_ours.then_some(()).ok_or(Error::NameTaken { kind, name })
         }
         created => created.map(drop).map_err(kubernetes(doing)),
@@ -40,7 +39,7 @@ pub async fn replace<K: Namespaced>(
     doing: &'static str,
     found: &ObjectMeta,
     mut object: K,
-) -> Result<(), Error> {
+) -> Result {
     let of_others = |texts: &Option<BTreeMap<String, String>>| {
         let texts = texts.clone().into_iter().flatten();
         texts.filter(|(key, _)| !key.starts_with(OURS)).collect()
@@ -51,7 +50,7 @@ pub async fn replace<K: Namespaced>(
     };
     add_metadata(object.meta_mut(), &others);
     object.meta_mut().resource_version = found.resource_version.clone();
-    let (api, name) = (scope.api::<K>(), object.name_any());
+    let (api, name) = (scope.namespace.api::<K>(), object.name_any());
     let replaced = api.replace(&name, &PostParams::default(), &object).await;
     replaced.map(drop).map_err(outdated(doing))
 }
@@ -63,28 +62,9 @@ pub async fn patch<K: Namespaced>(
     name: &str,
     version: &str,
     mut change: Value,
-) -> Result<(), Error> {
+) -> Result {
     change["metadata"]["resourceVersion"] = json!(version);
-    let (api, how) = (scope.api::<K>(), PatchParams::default());
+    let (api, how) = (scope.namespace.api::<K>(), PatchParams::default());
     let patched = api.patch(name, &how, &Patch::Merge(&change)).await;
     patched.map(drop).map_err(outdated(doing))
-}
-
-/// Deletes the object with this UID, and with a `version` only if it has not changed since. Another object of
-/// the same name stays.
-pub async fn delete<K: Namespaced>(
-    scope: &Scope<'_>,
-    doing: &'static str,
-    name: &str,
-    uid: &str,
-    version: Option<&str>,
-) -> Result<(), Error> {
-    let how = DeleteParams::background().preconditions(Preconditions {
-        uid: Some(uid.to_owned()),
-        resource_version: version.map(str::to_owned),
-    });
-    match scope.api::<K>().delete(name, &how).await {
-        Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),
-        deleted => deleted.map(drop).map_err(kubernetes(doing)),
-    }
 }

@@ -18,7 +18,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// A connection that has received nothing for this long is closed, even if it is unused. So no connection to a dead
 /// server lasts longer.
 const SILENCE_MAX: Duration = Duration::from_secs(22);
-/// Shorter than `SILENCE_MAX`, so that a watch without news is not taken for a dead one.
+/// A watch ends before `SILENCE_MAX`, so that one without news is not taken for a dead one.
 const WATCH_SECONDS: u32 = 18;
 
 /// Sets the time limits of a client.

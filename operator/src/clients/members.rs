@@ -16,7 +16,6 @@ use std::time::Duration;
 use crds::MemberId;
 use taskstore_api::admin::{self, ClientTls};
 use taskstore_api::v1;
-use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
@@ -31,25 +30,20 @@ use crate::world::{Key, Link, Member, Report};
 /// Silence after which a stream is given up. A member sends a status at least every 5 s, so two may be
 /// missed.
 const SILENCE_MAX: Duration = Duration::from_secs(12);
-/// Short, because the listeners of a new pod come up while the operator waits for it.
+/// The first pause is short, because the listeners of a new pod come up while the operator waits for it.
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(2);
 /// How often a member may report another unknown key. Strangers choose the keys that their tokens name, and must not
 /// keep the operator busy.
 const KEY_PAUSE: Duration = Duration::from_mins(1);
 
-/// Everything that this process knows from members. Cheap to clone.
-#[derive(Clone)]
-pub struct Members {
-    clusters: Arc<ByCluster<Cluster>>,
-    wake: mpsc::Sender<Key>,
-}
+/// Everything that this process knows from members.
+pub type Members = ByCluster<Cluster>;
 
 #[derive(Default)]
-struct Cluster {
+pub struct Cluster {
     tls: Option<ClientTls>,
-    /// Boxed to save memory: a map has room for eleven entries at once, and few clusters have more than
-    /// three.
+    /// The box saves memory: a map has room for eleven entries at once, and few clusters have more than three.
     watched: BTreeMap<MemberId, Box<Watched>>,
     known: BTreeMap<MemberId, Member>,
     /// Members with a format order in flight. Formatting reserves disk space for the log, which takes a
@@ -66,22 +60,13 @@ struct Watched {
 }
 
 impl Members {
-    /// Starts without any stream. `wake` gets the key of a cluster whenever the state of one of its members
-    /// has changed.
-    pub fn new(wake: mpsc::Sender<Key>) -> Self {
-        Self {
-            clusters: Arc::default(),
-            wake,
-        }
-    }
-
     pub fn known(&self, key: &Key) -> BTreeMap<MemberId, Member> {
-        self.clusters.with(key, |cluster| cluster.known.clone())
+        self.with(key, |cluster| cluster.known.clone())
     }
 
     /// Whether some watched members have neither reported nor failed yet. The cluster is woken when they do.
     pub fn is_opening(&self, key: &Key) -> bool {
-        self.clusters.with(key, |cluster| {
+        self.with(key, |cluster| {
             let mut watched = cluster.watched.values();
             watched.any(|watched| !watched.is_tried)
         })
@@ -90,19 +75,19 @@ impl Members {
     /// Returns a client over the connection of the member's status stream, if that is open.
     pub fn client(&self, key: &Key, member: MemberId) -> Option<admin::Client> {
         let client = |cluster: &mut Cluster| cluster.watched.get(&member)?.client.clone();
-        self.clusters.with(key, client)
+        self.with(key, client)
     }
 
     /// Opens and closes streams until exactly `targets` are watched. Members that are not in `present` are
     /// forgotten. The others keep their last report.
     pub fn watch(
-        &self,
+        self: &Arc<Self>,
         key: &Key,
         tls: &ClientTls,
         targets: BTreeMap<MemberId, Target>,
         present: &[MemberId],
     ) {
-        self.clusters.with(key, |cluster| {
+        self.with(key, |cluster| {
             // Open streams go on with the old certificates. The next connection uses the new ones.
             cluster.tls = Some(tls.clone());
             let watched = &mut cluster.watched;
@@ -117,12 +102,9 @@ impl Members {
                 if watched.contains_key(&member) {
                     continue;
                 }
-                let known = cluster.known.remove(&member);
-                let known = Member {
-                    link: Link::Silent,
-                    report: known.and_then(|known| known.report),
-                };
-                cluster.known.insert(member, known);
+                let report = cluster.known.remove(&member).and_then(|known| known.report);
+                let link = Link::Silent;
+                cluster.known.insert(member, Member { link, report });
                 let stream = follow(self.clone(), key.clone(), member, target.clone());
                 let opened = Watched {
                     target,
@@ -138,38 +120,25 @@ impl Members {
     /// Runs a format order to a member in the background; the next report shows the outcome. Does nothing
     /// while another format order to this member is in flight.
     pub fn format_beside(
-        &self,
+        self: &Arc<Self>,
         key: &Key,
         member: MemberId,
         order: impl Future<Output = ()> + Send + 'static,
     ) {
-        let is_first = |cluster: &mut Cluster| cluster.formatting.insert(member);
-        if !self.clusters.with(key, is_first) {
+        if !self.with(key, |cluster| cluster.formatting.insert(member)) {
             return;
         }
         let (this, key) = (self.clone(), key.clone());
         tokio::spawn(async move {
             order.await;
-            let done = |cluster: &mut Cluster| cluster.formatting.remove(&member);
-            this.clusters.with(&key, done);
-            // This starts another pass, which gives the order again if it has failed.
-            let _ = this.wake.send(key).await;
+            // The next pass gives the order again if it has failed.
+            this.tell(&key, |it| it.formatting.remove(&member)).await;
         });
-    }
-
-    /// Ends every stream of a cluster and forgets it.
-    pub fn forget(&self, key: &Key) {
-        self.clusters.forget(key);
-    }
-
-    /// Ends all streams, because a standby keeps watches but no streams.
-    pub fn forget_all(&self) {
-        self.clusters.forget_all();
     }
 
     /// Stores the state of a member, and wakes its cluster if that has changed.
     async fn note(&self, key: &Key, member: MemberId, now: Member) {
-        let is_news = self.clusters.with(key, |cluster| {
+        let is_news = |cluster: &mut Cluster| {
             let Some(watched) = cluster.watched.get_mut(&member) else {
                 return false;
             };
@@ -180,15 +149,12 @@ impl Members {
                 debug!(%member, ?before, ?now, "member news");
             }
             is_news
-        });
-        if is_news {
-            // An error means that the controller has ended, so there is nothing left to wake.
-            let _ = self.wake.send(key.clone()).await;
-        }
+        };
+        self.tell(key, is_news).await;
     }
 
     async fn lost(&self, key: &Key, member: MemberId) {
-        let report = self.clusters.with(key, |cluster| {
+        let report = self.with(key, |cluster| {
             if let Some(watched) = cluster.watched.get_mut(&member) {
                 watched.client = None;
             }
@@ -200,10 +166,10 @@ impl Members {
 }
 
 /// Connects to a member and follows its status stream, again and again, until the task is aborted.
-async fn follow(members: Members, key: Key, member: MemberId, target: Target) {
+async fn follow(members: Arc<Members>, key: Key, member: MemberId, target: Target) {
     let mut failures = 0_u32;
-    while let Some(tls) = members.clusters.with(&key, |cluster| cluster.tls.clone()) {
-        // Boxed, so that its memory is freed before the stream opens.
+    while let Some(tls) = members.with(&key, |cluster| cluster.tls.clone()) {
+        // The box frees the memory of the handshake before the stream opens.
         let ended = match Box::pin(dial(&target, tls)).await {
             Ok(client) => listen(&members, &key, member, client, &mut failures).await,
             Err(error) => Err(error),
@@ -227,7 +193,7 @@ async fn listen(
 ) -> Result<(), Status> {
     let opened = client.watch_status(v1::WatchStatusRequest {});
     let mut stream = within(DIAL_TIMEOUT, opened).await?.into_inner();
-    members.clusters.with(key, |cluster| {
+    members.with(key, |cluster| {
         if let Some(watched) = cluster.watched.get_mut(&member) {
             watched.client = Some(client);
         }

@@ -1,16 +1,13 @@
-//! Lists the objects of a cluster, writes status only onto the version that it was computed from, and checks whether a
-//! version is still the newest.
+//! Reads and writes the objects of one namespace, uncached. `doing` names each request in its error.
 
-use crds::TaskStoreCluster;
 use crds::names::label;
 use k8s_openapi::NamespaceResourceScope;
-use kube::api::{ListParams, PostParams};
+use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams, Preconditions};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::error::{Error, kubernetes, outdated};
-use crate::world::{cluster_name, namespace};
+use crate::error::{Error, Result, kubernetes, outdated};
 
 /// A kind of object in a namespace.
 pub trait Namespaced:
@@ -38,42 +35,81 @@ pub fn within<K: Namespaced>(client: &Client, scope: Option<&str>) -> Api<K> {
     }
 }
 
-/// Lists the objects that are labelled for a cluster, uncached.
-pub async fn listed<K: Namespaced>(
-    client: &Client,
-    cluster: &TaskStoreCluster,
-) -> kube::Result<Vec<K>> {
-    let api: Api<K> = Api::namespaced(client.clone(), namespace(cluster));
-    let ours = format!("{}={}", label::CLUSTER, cluster_name(cluster));
-    Ok(api.list(&ListParams::default().labels(&ours)).await?.items)
+#[derive(Clone, Copy)]
+pub struct Namespace<'a> {
+    pub client: &'a Client,
+    pub name: &'a str,
 }
 
-/// Replaces an object's status, and returns the new resourceVersion. Returns `Stale` if the object has
-/// changed or is gone.
-pub async fn replace_status<K: Namespaced>(
-    client: &Client,
-    doing: &'static str,
-    object: &K,
-) -> Result<Option<String>, Error> {
-    let namespace = object.namespace().unwrap_or_default();
-    let api: Api<K> = Api::namespaced(client.clone(), &namespace);
-    let (name, how) = (object.name_any(), PostParams::default());
-    let replaced = api.replace_status(&name, &how, object).await;
-    let found = replaced.map_err(outdated(doing))?;
-    Ok(found.resource_version())
-}
+impl<'a> Namespace<'a> {
+    /// Returns the namespace of an object.
+    pub fn of(client: &'a Client, object: &'a impl Resource) -> Self {
+        let name = object.meta().namespace.as_deref().unwrap_or_default();
+        Self { client, name }
+    }
 
-/// Returns an error unless this version of the object is still the newest. Reads uncached.
-pub async fn recheck<K: Namespaced>(
-    client: &Client,
-    doing: &'static str,
-    object: &K,
-) -> Result<(), Error> {
-    let namespace = object.namespace().unwrap_or_default();
-    let api: Api<K> = Api::namespaced(client.clone(), &namespace);
-    let found = api.get_metadata_opt(&object.name_any()).await;
-    let is_newest = found.map_err(kubernetes(doing))?.is_some_and(|found| {
-        found.resource_version() == object.resource_version() && found.uid() == object.uid()
-    });
-    is_newest.then_some(()).ok_or(Error::Stale { doing })
+    pub fn api<K: Namespaced>(self) -> Api<K> {
+        Api::namespaced(self.client.clone(), self.name)
+    }
+
+    pub async fn get<K: Namespaced>(self, doing: &'static str, name: &str) -> Result<Option<K>> {
+        self.api().get_opt(name).await.map_err(kubernetes(doing))
+    }
+
+    pub async fn metadata<K: Namespaced>(
+        self,
+        doing: &'static str,
+        name: &str,
+    ) -> Result<Option<ObjectMeta>> {
+        let found = self.api::<K>().get_metadata_opt(name).await;
+        Ok(found.map_err(kubernetes(doing))?.map(|it| it.metadata))
+    }
+
+    /// Lists the objects that are labelled for a cluster.
+    pub async fn listed<K: Namespaced>(self, cluster: &str) -> kube::Result<Vec<K>> {
+        let ours = ListParams::default().labels(&format!("{}={cluster}", label::CLUSTER));
+        Ok(self.api().list(&ours).await?.items)
+    }
+
+    /// Replaces an object's status, and returns the new resourceVersion. Returns `Stale` if the object has
+    /// changed or is gone.
+    pub async fn replace_status<K: Namespaced>(
+        self,
+        doing: &'static str,
+        object: &K,
+    ) -> Result<Option<String>> {
+        let (name, how) = (object.name_any(), PostParams::default());
+        let replaced = self.api().replace_status(&name, &how, object).await;
+        Ok(replaced.map_err(outdated(doing))?.resource_version())
+    }
+
+    /// Deletes the object with this UID, and with a `version` only if it has not changed since. Another object of
+    /// the same name stays.
+    pub async fn delete<K: Namespaced>(
+        self,
+        doing: &'static str,
+        name: &str,
+        uid: &str,
+        version: Option<&str>,
+    ) -> Result {
+        let how = DeleteParams::background().preconditions(Preconditions {
+            uid: Some(uid.to_owned()),
+            resource_version: version.map(str::to_owned),
+        });
+        match self.api::<K>().delete(name, &how).await {
+            Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),
+            deleted => deleted.map(drop).map_err(kubernetes(doing)),
+        }
+    }
+
+    /// Returns an error unless this version of the object is still the newest.
+    pub async fn recheck<K: Namespaced>(self, doing: &'static str, object: &K) -> Result {
+        let (found, seen) = (
+            self.metadata::<K>(doing, &object.name_any()).await?,
+            object.meta(),
+        );
+        let found =
+            found.filter(|it| it.resource_version == seen.resource_version && it.uid == seen.uid);
+        found.map(drop).ok_or(Error::Stale { doing })
+    }
 }

@@ -5,15 +5,15 @@
 //! its work. Only log shipping goes on when nobody listens.
 
 use std::any::TypeId;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crds::TaskStoreBackupStatus;
 use futures::future::join_all;
 use jiff::Timestamp;
 use taskstore_api::admin::{self, ClientTls};
 use taskstore_api::v1;
-use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::{Code, Status};
@@ -24,37 +24,35 @@ use super::streams::Target;
 use crate::by_cluster::ByCluster;
 use crate::world::Key;
 use crate::world::backups::{
-    Ask, Facts, Failure, Heard, Order, Orders as Known, Pruned, Shipped, Verdict, Writing,
+    Ask, Failure, Heard, Order, Orders as Known, Pruned, Shipped, Verdict, Writing,
 };
 
 /// A member tries each kind of access for up to half a minute.
 const CHECK_TIMEOUT: Duration = Duration::from_mins(4);
 const PRUNE_TIMEOUT: Duration = Duration::from_mins(30);
-/// Short, because a member sends the first message of a stream at once.
+/// Time limit for opening a stream. A member sends the first message of a stream at once.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(20);
 /// Minimum time between two updates of `Shipped::to`.
 const SHIPPED_EVERY: Duration = Duration::from_mins(1);
 
-/// What an order is about, and the member that gets it.
+/// An order that is about to be given, with the way to its member.
 pub struct Asked {
+    pub orders: Arc<Orders>,
+    pub key: Key,
     pub ask: Ask,
     pub target: Target,
     pub tls: ClientTls,
 }
 
-/// Everything that this process has ordered. Cheap to clone.
-#[derive(Clone)]
-pub struct Orders {
-    clusters: Arc<ByCluster<Desk>>,
-    wake: mpsc::Sender<Key>,
-}
+/// Everything that this process has ordered.
+pub type Orders = ByCluster<Desk>;
 
 #[derive(Default)]
-struct Desk {
+pub struct Desk {
     known: Known,
     /// The orders in flight, by the type of their outcome. An order ends when its task is dropped.
     tasks: HashMap<TypeId, AbortOnDropHandle<()>>,
-    /// Since when the log should be shipped but, as far as members have reported, is not.
+    /// The moment since which the log should be shipped but, as far as members have reported, is not.
     unshipped_since: Option<Instant>,
 }
 
@@ -77,23 +75,21 @@ impl Desk {
 type Kind<T> = fn(&mut Known) -> &mut Option<Order<T>>;
 
 impl Orders {
-    /// Starts without any order. `wake` gets the key of a cluster whenever there is news of one of its
-    /// orders.
-    pub fn new(wake: mpsc::Sender<Key>) -> Self {
-        Self {
-            clusters: Arc::default(),
-            wake,
-        }
-    }
-
     pub fn known(&self, key: &Key) -> Known {
-        self.clusters.with(key, |desk| desk.known.clone())
+        self.with(key, |desk| desk.known.clone())
     }
 
+    /// Returns for how long the log of a cluster should have been shipped but was not.
+    pub fn unshipped(&self, key: &Key, now: Instant) -> Option<Duration> {
+        Some(now.duration_since(self.all().get(key)?.unshipped_since?))
+    }
+}
+
+impl Asked {
     /// Orders a check whether a member can write, read, list and delete at a destination.
-    pub fn check(&self, key: &Key, asked: Asked, destination: v1::BackupDestination) {
+    pub fn check(self, destination: v1::BackupDestination) {
         let kind: Kind<Verdict> = |known| &mut known.check;
-        self.give(key, asked, kind, move |mut client, _| async move {
+        self.give(kind, move |mut client, _| async move {
             let request = v1::CheckDestinationRequest {
                 destination: Some(destination),
             };
@@ -110,14 +106,14 @@ impl Orders {
 
     /// Orders a backup. If the bucket already has the one of this name, the member reports that one. A backup that an
     /// earlier object of this name ordered is reported as [`Writing::Found`].
-    pub fn back_up(&self, key: &Key, asked: Asked, request: v1::BackupRequest) {
+    pub fn back_up(self, request: v1::BackupRequest) {
         let kind: Kind<Writing> = |known| &mut known.backup;
-        self.give(key, asked, kind, move |mut client, told| async move {
+        self.give(kind, move |mut client, told| async move {
             let is_taken = |status: &Status| status.code() == Code::AlreadyExists;
             let mut ended = written(&mut client, request.clone(), &told).await;
             let is_found = ended.as_ref().is_err_and(is_taken);
             if is_found {
-                // Without a UID, the member accepts any backup of this store that has the name.
+                // A request without a UID accepts any backup of this store that has the name.
                 let uid = String::new();
                 let any = v1::BackupRequest { uid, ..request };
                 ended = written(&mut client, any, &told).await;
@@ -131,9 +127,9 @@ impl Orders {
         });
     }
 
-    pub fn prune(&self, key: &Key, asked: Asked, request: v1::PruneBackupsRequest) {
+    pub fn prune(self, request: v1::PruneBackupsRequest) {
         let kind: Kind<Pruned> = |known| &mut known.prune;
-        self.give(key, asked, kind, move |mut client, _| async move {
+        self.give(kind, move |mut client, _| async move {
             let answer = within(PRUNE_TIMEOUT, client.prune_backups(request)).await?;
             let answer = answer.into_inner();
             Ok(Pruned {
@@ -145,10 +141,10 @@ impl Orders {
     }
 
     /// Orders a member to ship the log from now on. All other members that can be reached are told to stop.
-    pub fn ship(&self, key: &Key, asked: Asked, request: v1::ShipLogRequest, others: Vec<Target>) {
+    pub fn ship(self, request: v1::ShipLogRequest, others: Vec<Target>) {
         let kind: Kind<Shipped> = |known| &mut known.shipping;
-        let tls = asked.tls.clone();
-        self.give(key, asked, kind, move |mut client, told| async move {
+        let tls = self.tls.clone();
+        self.give(kind, move |mut client, told| async move {
             end_shipping(&others, &tls).await;
             let stream = within(OPEN_TIMEOUT, client.ship_log(request)).await?;
             follow(stream.into_inner(), &told).await?;
@@ -157,10 +153,10 @@ impl Orders {
         });
     }
 
-    pub fn stop_shipping(&self, key: &Key, asked: Asked, others: Vec<Target>) {
+    pub fn stop_shipping(self, others: Vec<Target>) {
         let kind: Kind<Shipped> = |known| &mut known.shipping;
-        let tls = asked.tls.clone();
-        self.give(key, asked, kind, move |mut client, _| async move {
+        let tls = self.tls.clone();
+        self.give(kind, move |mut client, _| async move {
             end_shipping(&others, &tls).await;
             let nowhere = v1::ShipLogRequest::default();
             within(OPEN_TIMEOUT, client.ship_log(nowhere)).await?;
@@ -168,30 +164,9 @@ impl Orders {
         });
     }
 
-    /// Returns the clusters whose log should be shipped but is not, and for how long.
-    pub fn unshipped(&self, now: Instant) -> BTreeMap<Key, Duration> {
-        let clusters = self.clusters.all();
-        let since = clusters.iter().filter_map(|(key, desk)| {
-            let since = desk.unshipped_since?;
-            Some((key.clone(), now.duration_since(since)))
-        });
-        since.collect()
-    }
-
-    /// Ends every order of a cluster and forgets it.
-    pub fn forget(&self, key: &Key) {
-        self.clusters.forget(key);
-    }
-
-    pub fn forget_all(&self) {
-        self.clusters.forget_all();
-    }
-
     /// Gives an order in place of the last one of its kind. `work` returns the last news of it.
     fn give<T, F>(
-        &self,
-        key: &Key,
-        asked: Asked,
+        self,
         kind: Kind<T>,
         work: impl FnOnce(admin::Client, Told<T>) -> F + Send + 'static,
     ) where
@@ -199,19 +174,19 @@ impl Orders {
         F: Future<Output = Result<T, Status>> + Send,
     {
         let told = Told {
-            orders: self.clone(),
-            key: key.clone(),
+            orders: self.orders.clone(),
+            key: self.key.clone(),
             given: Timestamp::now(),
             kind,
         };
-        self.clusters.with(key, |desk| {
+        self.orders.with(&self.key, |desk| {
             *kind(&mut desk.known) = Some(Order {
-                ask: asked.ask,
+                ask: self.ask,
                 given: told.given,
                 heard: Heard::Nothing,
             });
             let task = tokio::spawn(async move {
-                let ended = match dial(&asked.target, asked.tls).await {
+                let ended = match dial(&self.target, self.tls).await {
                     Ok(client) => work(client, told.clone()).await,
                     Err(status) => Err(status),
                 };
@@ -238,7 +213,7 @@ fn failure(status: &Status) -> Failure {
 /// Receives the news of one order.
 #[derive(Clone)]
 struct Told<T> {
-    orders: Orders,
+    orders: Arc<Orders>,
     key: Key,
     given: Timestamp,
     kind: Kind<T>,
@@ -252,7 +227,7 @@ impl<T: PartialEq> Told<T> {
     /// Stores the news of an order, and wakes the cluster if it has changed. Ignores an order that is no
     /// longer the last of its kind.
     async fn heard(&self, heard: Heard<T>) {
-        let is_news = self.orders.clusters.with(&self.key, |desk| {
+        let is_news = |desk: &mut Desk| {
             let order = (self.kind)(&mut desk.known).as_mut();
             let Some(order) = order.filter(|order| order.given == self.given) else {
                 return false;
@@ -261,10 +236,8 @@ impl<T: PartialEq> Told<T> {
             order.heard = heard;
             desk.note_shipping(Instant::now());
             is_news
-        });
-        if is_news {
-            let _ = self.orders.wake.send(self.key.clone()).await;
-        }
+        };
+        self.orders.tell(&self.key, is_news).await;
     }
 }
 
@@ -273,7 +246,7 @@ async fn written(
     client: &mut admin::Client,
     request: v1::BackupRequest,
     told: &Told<Writing>,
-) -> Result<Facts, Status> {
+) -> Result<Box<TaskStoreBackupStatus>, Status> {
     let stream = within(OPEN_TIMEOUT, client.backup(request)).await?;
     let mut stream = stream.into_inner();
     while let Some(progress) = stream.message().await? {
@@ -356,7 +329,7 @@ mod tests {
             behind: Duration::from_mins(2),
             ..Shipped::default()
         });
-        let (wake, _news) = mpsc::channel(1);
+        let (wake, _news) = tokio::sync::mpsc::channel(1);
         let orders = Orders::new(wake);
         let rows = [
             (order(Heard::Nothing), Some(60)),
@@ -370,12 +343,12 @@ mod tests {
         ];
         let (mut now, key) = (Instant::now(), ("shop".into(), "demo".into()));
         for (shipping, seconds) in rows {
-            orders.clusters.with(&key, |desk| {
+            orders.with(&key, |desk| {
                 desk.known.shipping = shipping;
                 desk.note_shipping(now);
             });
             now += Duration::from_mins(1);
-            let unshipped = orders.unshipped(now).get(&key).copied();
+            let unshipped = orders.unshipped(&key, now);
             assert_eq!(unshipped, seconds.map(Duration::from_secs));
         }
     }

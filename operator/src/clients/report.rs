@@ -4,40 +4,31 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crds::MemberId;
 use crds::backup::BackupPhase;
 use crds::destination::Lineage;
 use crds::restore::RestoreUpto;
-use crds::status::{Health, LogId, Restored, whole_seconds};
+use crds::status::{Health, LogId, Membership, Restored, whole_seconds};
+use crds::{MemberId, TaskStoreBackupStatus};
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use taskstore_api::v1;
 
-use crate::world::backups::{Facts, Shipped, Writing};
-use crate::world::{Filled, Membership, Peer, Phase, Raft, Reach, Report};
+use crate::world::backups::{Shipped, Writing};
+use crate::world::{Filled, Phase, Raft, Reach, Report, quorum};
 
 impl Report {
     pub fn read(status: &v1::MemberStatus) -> Self {
         let identity = status.identity.clone().unwrap_or_default();
+        let (told, stamped) = (status.raft.as_ref(), status.stamped.as_ref());
         Self {
-            phase: match phase(status) {
-                Phase::Recovering if status.raft.is_none() => Phase::Starting,
-                told => told,
-            },
-            cluster_id: identity.cluster_id,
+            phase: phase(status),
             member: MemberId(identity.member_id),
             volume_uid: identity.volume_uid,
             version: status.version.clone(),
             initialized: status.initialized,
-            ready: status.ready,
             damage: status.damage.clone(),
-            raft: status
-                .raft
-                .as_ref()
-                .map(|told| raft(told, status.feature_level_max)),
-            stamped: status
-                .stamped
-                .as_ref()
-                .map(|stamped| lineage(&stamped.cluster_id, stamped.incarnation)),
+            raft: told.map(|told| raft(told, status.feature_level_max)),
+            stamped: stamped.map(|it| lineage(&it.cluster_id, it.incarnation)),
             filled: status.restore.as_ref().map(filled),
             is_disk_high_water: status.disk_high_water,
             is_fenced: status.fenced,
@@ -59,14 +50,17 @@ fn filled(restore: &v1::RestoreStatus) -> Filled {
         }
         None if restore.refused => Filled::Refused(problem),
         None if !problem.is_empty() => Filled::Failing(problem),
-        None => {
-            let tenths = restore.bytes_done.saturating_mul(10) / restore.bytes_total.max(1);
-            Filled::Reading {
-                percent: (tenths.min(10) * 10) as u8
-                    | u8::from(tenths == 0 && restore.bytes_done > 0),
-            }
-        }
+        None => Filled::Reading {
+            percent: percent(restore.bytes_done, restore.bytes_total.max(1))
+                .max(u8::from(restore.bytes_done > 0)),
+        },
     }
+}
+
+/// Returns progress in steps of ten percent.
+fn percent(done: u64, total: u64) -> u8 {
+    let tenths = done.saturating_mul(10).checked_div(total).unwrap_or(0);
+    tenths.min(10) as u8 * 10
 }
 
 fn restored(facts: &v1::RestoredFacts) -> Restored {
@@ -101,6 +95,7 @@ fn phase(status: &v1::MemberStatus) -> Phase {
         v1::MemberPhase::Unspecified => Phase::Unknown,
         v1::MemberPhase::Blank => Phase::Blank,
         v1::MemberPhase::Empty => Phase::Empty,
+        v1::MemberPhase::Recovering if status.raft.is_none() => Phase::Starting,
         v1::MemberPhase::Recovering => Phase::Recovering,
         v1::MemberPhase::Serving => Phase::Serving,
         v1::MemberPhase::Stopping => Phase::Stopping,
@@ -116,14 +111,18 @@ fn phase(status: &v1::MemberStatus) -> Phase {
 /// Reads a member's Raft status. `own_level_max` is the highest feature level that its build supports.
 fn raft(raft: &v1::RaftStatus, own_level_max: u32) -> Raft {
     let peers = raft.peers.iter();
-    let peers = peers.map(|known| (MemberId(known.member_id), peer(known)));
-    let peers: BTreeMap<MemberId, Peer> = peers.collect();
-    let membership = raft.membership.as_ref().map(membership).unwrap_or_default();
-    let is_reached = |voter| {
-        let peer: Option<&Peer> = peers.get(&voter);
-        peer.is_none_or(|peer| peer.health != Health::Unreachable)
+    let peers = peers.map(|known| (MemberId(known.member_id), health(known)));
+    let peers: BTreeMap<MemberId, Health> = peers.collect();
+    let told = raft.membership.clone().unwrap_or_default();
+    let ids = |ids: &[u64]| ids.iter().copied().map(MemberId).collect();
+    let membership = Membership {
+        log_id: log_id(told.log_id),
+        voters: ids(&told.voters),
+        joint: ids(&told.voters_outgoing),
+        learners: ids(&told.learners),
     };
-    let leads_a_quorum = raft.leads && membership.is_quorum(is_reached);
+    let is_reached = |voter| peers.get(&voter) != Some(&Health::Unreachable);
+    let leads_a_quorum = raft.leads && quorum::is_quorum(&membership, is_reached);
     let reach = Reach {
         last: LogId {
             term: raft.last_log_term,
@@ -143,33 +142,19 @@ fn raft(raft: &v1::RaftStatus, own_level_max: u32) -> Raft {
         leads: raft.leads,
         leader: (raft.leader_id != 0).then_some(MemberId(raft.leader_id)),
         membership,
+        is_committed: told.committed,
         peers,
         // Members of an earlier version report no term.
         reach: (!leads_a_quorum && reach.last.term > 0).then_some(reach),
     }
 }
 
-fn peer(peer: &v1::PeerStatus) -> Peer {
-    let health = match peer.health() {
+fn health(peer: &v1::PeerStatus) -> Health {
+    match peer.health() {
         v1::PeerHealth::Unspecified => Health::Unknown,
         v1::PeerHealth::CaughtUp => Health::CaughtUp,
         v1::PeerHealth::Lagging => Health::Lagging,
         v1::PeerHealth::Unreachable => Health::Unreachable,
-    };
-    Peer {
-        health,
-        ready: peer.ready,
-    }
-}
-
-pub fn membership(membership: &v1::Membership) -> Membership {
-    let ids = |ids: &[u64]| ids.iter().copied().map(MemberId).collect();
-    Membership {
-        log_id: log_id(membership.log_id),
-        voters: ids(&membership.voters),
-        outgoing: ids(&membership.voters_outgoing),
-        learners: ids(&membership.learners),
-        is_committed: membership.committed,
     }
 }
 
@@ -179,33 +164,28 @@ impl Writing {
             v1::BackupPhase::Verifying => BackupPhase::Verifying,
             v1::BackupPhase::Unspecified | v1::BackupPhase::Uploading => BackupPhase::Running,
             v1::BackupPhase::Done => {
-                return Self::Done(Facts::read(&progress.facts.clone().unwrap_or_default()));
+                return Self::Done(facts(progress.facts.clone().unwrap_or_default()).into());
             }
         };
-        let tenths = (progress.bytes_done.min(progress.bytes_total) * 10)
-            .checked_div(progress.bytes_total)
-            .unwrap_or(0);
-        Self::UnderWay {
-            phase,
-            percent: u8::try_from(tenths * 10).unwrap_or(100),
-        }
+        let percent = percent(progress.bytes_done, progress.bytes_total);
+        Self::UnderWay { phase, percent }
     }
 }
 
-impl Facts {
-    pub fn read(facts: &v1::BackupFacts) -> Self {
-        Self {
-            lineage: lineage(&facts.cluster_id, facts.incarnation),
-            log_id: log_id(facts.log_id),
-            // Rounded up, because a restore to the second before would not find this backup.
-            taken_at: moment(facts.created_at_ms.saturating_add(999))
-                .unwrap_or(Timestamp::UNIX_EPOCH),
-            member: MemberId(facts.member_id),
-            bytes: facts.bytes,
-            tasks: facts.tasks,
-            state_hash: facts.state_hash.clone(),
-            checksum: facts.r#ref.clone().unwrap_or_default().checksum,
-        }
+fn facts(facts: v1::BackupFacts) -> TaskStoreBackupStatus {
+    let count = |number: u64| Some(i64::try_from(number).unwrap_or(i64::MAX));
+    // The time is rounded up, because a restore to the second before would not find this backup.
+    let taken_at = moment(facts.created_at_ms.saturating_add(999));
+    TaskStoreBackupStatus {
+        lineage: Some(lineage(&facts.cluster_id, facts.incarnation)),
+        log_id: Some(log_id(facts.log_id)),
+        taken_at: Some(Time(taken_at.unwrap_or_default())),
+        member: Some(MemberId(facts.member_id)),
+        bytes: count(facts.bytes),
+        tasks: count(facts.tasks),
+        state_hash: Some(facts.state_hash).filter(|hash| !hash.is_empty()),
+        checksum: Some(facts.r#ref.unwrap_or_default().checksum),
+        ..Default::default()
     }
 }
 
@@ -214,7 +194,7 @@ impl Shipped {
     pub fn then(self, message: v1::LogShipped, now: Timestamp) -> Self {
         let is_as_before = message.problem.is_empty() == self.problem.is_empty()
             && message.starting == self.is_starting;
-        // Rounded up, because a restore to the second before would still end in the gap.
+        // The end of a gap is rounded up, because a restore to the second before would still end in the gap.
         let rounded_up = |ms: u64| moment(ms.saturating_add(999)).filter(|_| ms > 0);
         Self {
             to: self.to,
@@ -280,11 +260,15 @@ mod tests {
     #[test]
     fn a_backup_can_be_restored_to_the_second_that_it_is_said_to_be_taken_at() {
         for (created_at_ms, second) in [(5_000, 5), (5_001, 6), (5_999, 6)] {
-            let facts = Facts::read(&v1::BackupFacts {
+            let facts = facts(v1::BackupFacts {
                 created_at_ms,
                 ..v1::BackupFacts::default()
             });
-            assert_eq!(facts.taken_at.as_second(), second, "{created_at_ms} ms");
+            assert_eq!(
+                facts.taken_at.unwrap().0.as_second(),
+                second,
+                "{created_at_ms} ms"
+            );
         }
     }
 

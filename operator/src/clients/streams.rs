@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 use crds::names::{self, ADMIN_PORT};
 use crds::{MemberId, TaskStoreCluster};
 
-use crate::world::{Observed, Pod, PodPhase, identity};
+use crate::world::{Observed, Pod, PodPhase, identity, recorded};
 
 /// The address of one member, and the name that its certificate must have.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,9 +21,7 @@ pub struct Target {
 /// Returns the members to watch. Without a leader, or before the cluster's identity is recorded, these are
 /// all members with an address.
 pub fn wanted(observed: &Observed, cluster: &TaskStoreCluster) -> BTreeMap<MemberId, Target> {
-    let status = cluster.status.as_ref();
-    let membership = status.and_then(|status| status.membership.as_ref());
-    let leader = identity(cluster).and_then(|known| observed.leader(Some(known), membership));
+    let leader = identity(cluster).and(observed.leader(recorded(cluster)));
     let is_wanted = |pod: &&Pod| {
         leader.is_none_or(|leader| {
             observed.is_rotating()
@@ -38,14 +36,9 @@ pub fn wanted(observed: &Observed, cluster: &TaskStoreCluster) -> BTreeMap<Membe
                 || !pod.ready
         })
     };
-    let pods = observed
-        .pods
-        .values()
-        .filter(|pod| pod.phase != PodPhase::Ended);
-    let wanted = pods.filter(is_wanted);
-    wanted
-        .filter_map(|pod| Some((pod.member, target(pod)?)))
-        .collect()
+    let pods = observed.pods.values().filter(is_wanted);
+    let pods = pods.filter(|pod| pod.phase != PodPhase::Ended);
+    BTreeMap::from_iter(pods.filter_map(|pod| Some((pod.member, target(pod)?))))
 }
 
 /// Returns how to reach the member of a pod, once the pod has an address.

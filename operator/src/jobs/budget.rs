@@ -15,12 +15,10 @@ use crds::MemberId;
 use crate::actions::ObjectAction;
 use crate::jobs::draft::Draft;
 use crate::jobs::waiting::Waiting;
-use crate::world::{Drift, Life, Owner, PodPhase};
+use crate::world::{Drift, Owner, PodPhase};
 
 pub fn plan(draft: &mut Draft<'_>) {
-    let wanted = wanted(draft);
-    let observed = draft.observed.budget.as_ref();
-    match (wanted, observed) {
+    match (wanted(draft), &draft.observed.budget) {
         (None, None) => {}
         (None, Some(budget)) => draft.act(ObjectAction::DeleteBudget {
             uid: budget.object.uid.clone(),
@@ -81,9 +79,8 @@ fn wanted(draft: &mut Draft<'_>) -> Option<u32> {
 /// The pod of a fenced member counts although it is never Ready, because the member votes. The budget grants
 /// no other eviction meanwhile, because it sees a pod that is not Ready.
 fn is_running(draft: &Draft<'_>, member: MemberId) -> bool {
-    draft.observed.pod_of(member).is_some_and(|pod| {
-        pod.life == Life::Present
-            && pod.phase == PodPhase::Running
+    draft.observed.present_pod(member).is_some_and(|pod| {
+        pod.phase == PodPhase::Running
             && (pod.ready || draft.observed.was_fenced(member))
             && pod.is_voter
     })

@@ -1,16 +1,17 @@
 //! A plan, and the draft of one with the inputs that all phases read.
 
-use crds::status::{BackupStatus, Identity, MemberStatus, Operation, OperationKind};
+use crds::job::{BootstrapStep, Job};
+use crds::status::{BackupStatus, Identity, MemberStatus, Operation};
 use crds::{MemberId, TaskStoreCluster, TaskStoreClusterStatus};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::reports::{Readiness, Rotating, Ruled};
-use super::steps::{ChangeStep, Steps};
 use super::waiting::Waiting;
 use super::wanted::Wanted;
 use crate::actions::{Action, CertificateAction, PodAction, PodEnd};
-use crate::world::{self, Leader, Life, Observed, Volume};
+use crate::world::backups::Orders;
+use crate::world::{self, Leader, Observed, Volume};
 
 /// An operation is overdue after this time. Status reports it then, and steps that might never end are given
 /// up.
@@ -34,7 +35,7 @@ pub struct Plan {
 impl Plan {
     /// Whether status must be written before any action.
     pub fn must_record(&self, cluster: &TaskStoreCluster) -> bool {
-        self.progress != cluster.status.clone().unwrap_or_default()
+        self.progress != *world::recorded(cluster)
     }
 
     /// Returns what status records of the backups.
@@ -57,17 +58,17 @@ pub struct Draft<'a> {
     pub now: Timestamp,
     /// The recorded identity. Until one is recorded, only `begin::identity` plans.
     pub identity: &'a Identity,
-    pub recorded: TaskStoreClusterStatus,
+    pub recorded: &'a TaskStoreClusterStatus,
     pub leader: Option<Leader<'a>>,
     pub wanted: Wanted<'a>,
     pub plan: Plan,
+    /// The members of each wait that is told once for all of them, by its place in `plan.waiting`.
+    shared: Vec<(usize, Vec<MemberId>)>,
 }
 
 impl<'a> Draft<'a> {
     pub fn new(cluster: &'a TaskStoreCluster, observed: &'a Observed, now: Timestamp) -> Self {
-        let recorded = cluster.status.clone().unwrap_or_default();
-        let leader = observed.leader(recorded.identity.as_ref(), recorded.membership.as_ref());
-        let wanted = Wanted::of(cluster, observed);
+        let recorded = world::recorded(cluster);
         let plan = Plan {
             progress: recorded.clone(),
             ..Plan::default()
@@ -78,10 +79,20 @@ impl<'a> Draft<'a> {
             now,
             identity: world::identity(cluster).unwrap_or(&NOBODY),
             recorded,
-            leader,
-            wanted,
+            leader: observed.leader(recorded),
+            wanted: Wanted::of(cluster, observed),
             plan,
+            shared: Vec::new(),
         }
+    }
+
+    /// Returns the leader, once the store is recorded as initialized.
+    pub fn serving(&self) -> Option<Leader<'a>> {
+        self.leader.filter(|_| self.identity.initialized)
+    }
+
+    pub fn orders(&self) -> &'a Orders {
+        &self.observed.backups.orders
     }
 
     pub fn act(&mut self, action: impl Into<Action>) {
@@ -101,8 +112,7 @@ impl<'a> Draft<'a> {
 
     /// Deletes a member's pod. Returns false if there is none, or if it is being deleted already.
     pub fn end_pod(&mut self, member: MemberId, why: PodEnd) -> bool {
-        let pod = self.observed.pod_of(member);
-        let pod = pod.filter(|pod| pod.life == Life::Present);
+        let pod = self.observed.present_pod(member);
         if let Some(pod) = pod {
             self.act(PodAction::Delete(pod.seen(), why));
         }
@@ -110,10 +120,21 @@ impl<'a> Draft<'a> {
     }
 
     pub fn wait(&mut self, waiting: Waiting) {
-        let mut known = self.plan.waiting.iter_mut();
-        if !known.any(|known| known.absorb(&waiting)) {
+        if !self.plan.waiting.contains(&waiting) {
             self.plan.waiting.push(waiting);
         }
+    }
+
+    /// Waits for a member. Waits that differ only in their members become one, so that people read one sentence.
+    pub fn wait_for(&mut self, member: MemberId, waiting: impl Fn(Vec<MemberId>) -> Waiting) {
+        for (at, members) in &mut self.shared {
+            if self.plan.waiting[*at] == waiting(members.clone()) {
+                members.push(member);
+                return self.plan.waiting[*at] = waiting(members.clone());
+            }
+        }
+        self.shared.push((self.plan.waiting.len(), vec![member]));
+        self.plan.waiting.push(waiting(vec![member]));
     }
 
     pub fn wake_at(&mut self, at: Timestamp) {
@@ -140,7 +161,7 @@ impl<'a> Draft<'a> {
     /// Records the committed configuration that the leader reports.
     pub fn note_membership(&mut self) {
         if let Some(leader) = self.leader {
-            self.plan.progress.membership = Some(leader.raft.membership.to_status());
+            self.plan.progress.membership = Some(leader.raft.membership.clone());
         }
     }
 
@@ -181,6 +202,13 @@ impl<'a> Draft<'a> {
         known.is_none_or(|uid| uid == volume.uid)
     }
 
+    /// Returns the member's volume, unless that is a later one of the same name.
+    pub fn own_volume(&self, member: MemberId) -> Option<&'a Volume> {
+        self.observed
+            .volume_of(member)
+            .filter(|it| self.is_the_one(it))
+    }
+
     /// Returns every member that volumes, status or the configuration show, whatever became of it.
     fn seen(&self) -> impl Iterator<Item = MemberId> {
         let volumes = self.observed.volumes.values().map(|volume| volume.member);
@@ -201,10 +229,8 @@ impl<'a> Draft<'a> {
 
     /// Returns the first member of a new incarnation, which is above the given one and all that were seen.
     pub fn next_member(&self, incarnation: u16) -> MemberId {
-        let highest = self
-            .seen()
-            .map(MemberId::incarnation)
-            .fold(incarnation, u16::max);
+        let incarnations = self.seen().map(MemberId::incarnation);
+        let highest = incarnations.fold(incarnation, u16::max);
         MemberId::new(highest.saturating_add(1), self.next_number())
     }
 }
@@ -215,53 +241,49 @@ impl Draft<'_> {
         self.plan.progress.operation.as_ref()
     }
 
-    pub fn is_operation(&self, kind: OperationKind) -> bool {
-        self.operation()
-            .is_some_and(|operation| operation.kind == kind)
+    pub fn job(&self) -> Option<&Job> {
+        Some(&self.operation()?.job)
     }
 
-    pub fn is_step<S: Steps>(&self, step: S) -> bool {
-        self.operation().and_then(S::of) == Some(step)
+    /// Whether the founders are still being stamped, so that none of them has voted.
+    pub fn is_formatting(&self) -> bool {
+        !self.identity.initialized
+            && matches!(self.job(), Some(Job::Bootstrap(BootstrapStep::Format(_))))
     }
 
-    /// Begins an operation. Its id is made of what differs between two of them, because member numbers are reserved under
-    /// it: the spec, the configuration and the time.
-    pub fn begin<S: Steps>(
-        &mut self,
-        kind: OperationKind,
-        step: S,
-        members: Vec<MemberId>,
-    ) -> &mut Operation {
-        debug_assert!(S::KINDS.contains(&kind), "{kind:?} has other steps");
+    /// Whether `initialize` may have been called, although no member may have reported it.
+    pub fn is_initializing(&self) -> bool {
+        matches!(
+            self.job(),
+            Some(Job::Bootstrap(BootstrapStep::Initialize(_)))
+        )
+    }
+
+    /// Begins a job. Member numbers are reserved under the id of its operation, so the id is made of what differs
+    /// between two of them: the spec, the configuration, the time and the voter that is replaced.
+    pub fn begin(&mut self, job: Job) {
         let generation = self.cluster.metadata.generation.unwrap_or(0);
         let membership = self.plan.progress.membership.as_ref();
         let index = membership.map_or(0, |known| known.log_id.index);
-        let at = self.now.as_millisecond();
-        let id = format!("{kind:?}-{generation}-{index}-{at}");
-        self.plan.progress.operation.insert(Operation {
-            id: id.to_lowercase(),
-            kind,
-            step: step.stored(),
-            members,
-            replaces: None,
-            restore_uid: None,
+        let (kind, at) = (job.kind(), self.now.as_millisecond());
+        let mut id = format!("{kind:?}-{generation}-{index}-{at}").to_lowercase();
+        if let Job::Replace(old, _) = &job {
+            id += &format!("-{old}");
+        }
+        self.plan.progress.operation = Some(Operation {
+            id,
+            job,
             started_at: Time(self.now),
-            deadline: self.now.checked_add(OPERATION_OVERDUE_AFTER).ok().map(Time),
-        })
+            deadline: None,
+        });
+        self.renew_deadline();
     }
 
-    /// Begins the replacement of this voter.
-    pub fn replace(&mut self, victim: MemberId) {
-        let operation = self.begin(OperationKind::Replace, ChangeStep::Reserve, Vec::new());
-        operation.id += &format!("-{victim}");
-        operation.replaces = Some(victim);
-    }
-
-    /// Records the next step of a job, if the operation in flight is one of that job.
-    pub fn step<S: Steps>(&mut self, step: S) {
+    /// Records the next step of a job, if that job is in flight.
+    pub fn step(&mut self, job: Job) {
         let operation = self.plan.progress.operation.as_mut();
-        if let Some(operation) = operation.filter(|it| S::KINDS.contains(&it.kind)) {
-            operation.step = step.stored();
+        if let Some(operation) = operation.filter(|it| it.job.kind() == job.kind()) {
+            operation.job = job;
         }
     }
 
@@ -269,7 +291,7 @@ impl Draft<'_> {
         self.plan.progress.operation = None;
     }
 
-    fn deadline(&self) -> Option<Timestamp> {
+    pub fn deadline(&self) -> Option<Timestamp> {
         Some(self.operation()?.deadline.as_ref()?.0)
     }
 
@@ -285,17 +307,39 @@ impl Draft<'_> {
         }
     }
 
-    /// Extends the deadline of an operation that makes progress.
-    pub fn put_off_deadline(&mut self) {
-        let now = self.now;
-        let operation = self.plan.progress.operation.as_mut();
-        let deadline = operation.and_then(|operation| operation.deadline.as_mut());
-        let Some(deadline) = deadline else { return };
-        // Each extension is a write to status, so it waits until half of the time has passed.
-        if deadline.0.duration_since(now) <= OPERATION_OVERDUE_AFTER / 2 {
-            deadline.0 = now + OPERATION_OVERDUE_AFTER;
+    /// Gives the operation its whole time from now on.
+    pub fn renew_deadline(&mut self) {
+        if let Some(operation) = &mut self.plan.progress.operation {
+            operation.deadline = self.now.checked_add(OPERATION_OVERDUE_AFTER).ok().map(Time);
         }
-        let next = deadline.0 - OPERATION_OVERDUE_AFTER / 2;
-        self.wake_at(next);
+    }
+
+    /// Extends the deadline of an operation that makes progress. Each extension is a write to status, so it waits
+    /// until half of the time has passed.
+    pub fn put_off_deadline(&mut self) {
+        let half = OPERATION_OVERDUE_AFTER / 2;
+        if self.deadline().is_some_and(|at| self.has_come(at - half)) {
+            self.renew_deadline();
+            self.wake_at(self.now + half);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crds::job::RolloutStep;
+    use serde_json::json;
+
+    use super::*;
+    use crate::fixtures::cluster;
+
+    #[test]
+    fn a_job_does_not_change_the_step_of_another() {
+        let (cluster, observed) = (cluster(json!({})), Observed::default());
+        let mut draft = Draft::new(&cluster, &observed, Timestamp::UNIX_EPOCH);
+        let rollout = Job::Rollout(RolloutStep::Restart(MemberId(1)));
+        draft.begin(rollout.clone());
+        draft.step(Job::Bootstrap(BootstrapStep::Initialize(vec![MemberId(1)])));
+        assert_eq!(draft.job(), Some(&rollout));
     }
 }

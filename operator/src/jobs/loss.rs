@@ -62,7 +62,7 @@ pub fn volume(observed: &Observed, member: MemberId, volume_uid: Option<&str>) -
 
 /// Returns what is wrong with the disk of a member that was once formatted, according to the member.
 pub fn disk(observed: &Observed, member: MemberId) -> Option<Loss> {
-    match observed.report_of(member)?.phase {
+    match observed.phase_of(member)? {
         Phase::Blank => Some(Loss::Emptied),
         Phase::Damaged => Some(Loss::Damaged),
         _ => None,
@@ -72,10 +72,8 @@ pub fn disk(observed: &Observed, member: MemberId) -> Option<Loss> {
 /// Whether the leader cannot reach a member. One that is too old for the store does not count: it runs without
 /// Raft, and needs only another image.
 fn is_silent(observed: &Observed, leader: &Leader<'_>, member: MemberId) -> bool {
-    let peer = leader.raft.peers.get(&member);
-    let report = observed.report_of(member);
-    let is_too_old = report.is_some_and(|known| matches!(known.phase, Phase::TooOld { .. }));
-    !is_too_old && peer.is_some_and(|peer| peer.health == Health::Unreachable)
+    let is_too_old = matches!(observed.phase_of(member), Some(Phase::TooOld { .. }));
+    !is_too_old && leader.raft.peers.get(&member) == Some(&Health::Unreachable)
 }
 
 /// Returns since when a member is lost. None if it is not. `known` is what status says of the member: the time is
@@ -111,13 +109,10 @@ impl Draft<'_> {
         since(self.observed, leader, member, known, self.now)
     }
 
-    /// Whether a member has been lost for so long that it is replaced. If only time is missing, the plan wakes
-    /// then.
+    /// Whether a lost member is due for its replacement. If only time is missing, the plan wakes then.
     pub fn is_lost_for_good(&mut self, leader: &Leader<'_>, member: MemberId) -> bool {
-        let Some(since) = self.lost_since(leader, member) else {
-            return false;
-        };
-        self.has_come(self.due(member, since))
+        let since = self.lost_since(leader, member);
+        since.is_some_and(|since| self.has_come(self.due(member, since)))
     }
 
     /// Returns when a voter that is lost since `since` is replaced.

@@ -1,5 +1,5 @@
 //! Decides what to do next, as a pure function: `plan(cluster, observed, now) -> Plan`. Each job has a folder.
-//! What must be remembered is in `progress`: the caller writes it to status before it takes any of `actions`. A member
+//! `progress` holds what must be remembered: the caller writes it to status before it takes any of `actions`. A member
 //! counts as down only when a leader with a quorum says so.
 
 pub mod backups;
@@ -17,7 +17,6 @@ mod restore;
 mod rollout;
 mod roster;
 mod scale;
-pub mod steps;
 mod waiting;
 mod wanted;
 
@@ -49,7 +48,7 @@ pub fn plan(cluster: &TaskStoreCluster, observed: &Observed, now: Timestamp) -> 
         draft.wait(Waiting::Paused);
         return draft.plan;
     }
-    match draft.recorded.identity {
+    match &draft.recorded.identity {
         Some(_) => phases(&mut draft),
         None => identity::plan(&mut draft),
     }

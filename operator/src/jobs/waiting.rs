@@ -1,81 +1,98 @@
 //! Why the operator waits, in a closed list, each with its reason and the words that people read in a condition.
 
+use std::collections::BTreeSet;
+
 use crds::{MemberId, Reason};
 use jiff::Timestamp;
 
+use super::reports::{Said, yes};
 use crate::rows::rows;
 use crate::world::{ClientSecret, Filled, clock, list, short};
 
-type Told = (Reason, String);
+pub struct Told {
+    pub said: Said,
+    /// Whether members or their data are in danger, which the condition Degraded then says as well.
+    pub degrades: bool,
+}
+
+fn wait(reason: Reason, words: impl Into<String>) -> Told {
+    let (said, degrades) = (yes(reason, words), false);
+    Told { said, degrades }
+}
+
+fn harm(reason: Reason, words: String) -> Told {
+    let (said, degrades) = (yes(reason, words), true);
+    Told { said, degrades }
+}
 
 rows! {
     #[derive(Clone, Debug, PartialEq, Eq)]
     Waiting, told -> Told {
         Paused =>
-            (Reason::PausedBySpec, "spec.paused is set; nothing is changed until it is taken back".into());
+            wait(Reason::PausedBySpec, "spec.paused is set; nothing is changed until it is taken back");
 
-        EarlierObjects(names: Vec<String>) => (Reason::WaitingForPodDeletion, format!(
+        EarlierObjects(names: Vec<String>) => wait(Reason::WaitingForPodDeletion, format!(
             "objects of an earlier cluster of this name are still being removed: {}", names.join(", "),
         ));
 
-        VolumesOfSeveralClusters(ids: Vec<String>) => (Reason::AdoptionBlocked, format!(
+        VolumesOfSeveralClusters(ids: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
             "volumes of several clusters carry this name ({}); label those that are not wanted with \
              taskstore.dev/retired=true or delete them", ids.join(", "),
         ));
 
-        VolumesBeforeRestore(names: Vec<String>) => (Reason::AdoptionBlocked, format!(
+        VolumesBeforeRestore(names: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
             "an earlier cluster of this name has left its store ({}); the restore begins once those volumes are \
              labelled taskstore.dev/retired=true, or deleted", names.join(", "),
         ));
 
-        VolumesBeforeClaims(names: Vec<String>) => (Reason::AdoptionBlocked, format!(
+        VolumesBeforeClaims(names: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
             "an earlier cluster of this name has left volumes that spec.recovery.fromClaims does not name ({}): take \
              the field back to adopt them, or name them too, or label them taskstore.dev/retired=true",
             names.join(", "),
         ));
 
-        ClaimUnusable { claim: String, what: String } => (Reason::AdoptionBlocked, format!(
+        ClaimUnusable { claim: String, what: String } => wait(Reason::AdoptionBlocked, format!(
             "the store cannot begin with the claim {claim}: {what}; to go on without it, take it off \
              spec.recovery.fromClaims",
         ));
 
-        ClaimsOfSeveralStores(ids: Vec<String>) => (Reason::AdoptionBlocked, format!(
+        ClaimsOfSeveralStores(ids: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
             "the claims in spec.recovery.fromClaims hold several stores ({}): name those of one", ids.join(", "),
         ));
 
         /// Claims that can be named to begin with, because no quorum of their members can start on them.
-        ClaimsToName(claims: Vec<String>) => (Reason::AdoptionBlocked, format!(
+        ClaimsToName(claims: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
             "if nothing more comes back, set spec.recovery.fromClaims to [{}]: then a new incarnation begins with the \
              volume whose log reaches furthest, without what only other volumes had", claims.join(", "),
         ));
 
-        LostStatusWithoutLeader => (Reason::AdoptionBlocked,
+        LostStatusWithoutLeader => wait(Reason::AdoptionBlocked,
             "status was lost, and no member that runs on the existing volumes leads; waiting for a leader to say who \
-             belongs to this cluster; when none can come, deleting the pods lets the volumes be read instead".into(),
+             belongs to this cluster; when none can come, deleting the pods lets the volumes be read instead",
         );
 
-        Inspection(members: Vec<MemberId>) => (Reason::WaitingForMembers, format!(
+        Inspection(members: Vec<MemberId>) => wait(Reason::WaitingForMembers, format!(
             "existing volumes are being read: {}; a volume that is lost for good is left out once it is deleted or \
              labelled taskstore.dev/retired=true", list(members),
         ));
 
-        AdoptionQuorum { present: usize, needed: usize, voters: Vec<MemberId> } => (Reason::AdoptionBlocked, format!(
+        AdoptionQuorum(voters: BTreeSet<MemberId>, present: usize, needed: usize) => wait(Reason::AdoptionBlocked, format!(
             "only {present} undamaged volumes of the last configuration ({}) are present, {needed} are needed",
             list(voters),
         ));
 
-        NothingToAdopt => (Reason::AdoptionBlocked,
+        NothingToAdopt => wait(Reason::AdoptionBlocked,
             "existing volumes were formatted but hold no configuration, and not all of a first set are present; delete \
-             them to start anew".into(),
+             them to start anew",
         );
 
-        PodsGone(members: Vec<MemberId>) => (Reason::WaitingForPodDeletion, format!(
+        PodsGone(members: Vec<MemberId>) => wait(Reason::WaitingForPodDeletion, format!(
             "waiting for earlier pods to be gone: {}", list(members),
         ));
 
         PodsStarting(members: Vec<MemberId>, trouble: Option<String>) => {
             let trouble = trouble.as_ref().map_or(String::new(), |trouble| format!(": {trouble}"));
-            (Reason::WaitingForPods, format!("waiting for pods to start: {}{trouble}", list(members)))
+            wait(Reason::WaitingForPods, format!("waiting for pods to start: {}{trouble}", list(members)))
         };
 
         Unschedulable {
@@ -88,54 +105,54 @@ rows! {
                 true => "; spec.scheduling.spread is Required: add a node, because each member needs one without another",
                 false => "",
             };
-            (Reason::WaitingForPods, format!("pods cannot be scheduled: {}: {trouble}{missing}", list(members)))
+            wait(Reason::WaitingForPods, format!("pods cannot be scheduled: {}: {trouble}{missing}", list(members)))
         };
 
-        FailedPodPause(member: MemberId) => (Reason::WaitingForPods, format!(
+        FailedPodPause(member: MemberId) => wait(Reason::WaitingForPods, format!(
             "the pod of {} ended right after its start; it is made again in a moment", short(*member),
         ));
 
-        Reports(members: Vec<MemberId>) => (Reason::WaitingForMembers, format!(
+        Reports(members: Vec<MemberId>) => wait(Reason::WaitingForMembers, format!(
             "waiting for members to report: {}", list(members),
         ));
 
-        VolumeLost(member: MemberId) => (Reason::VolumeLost, format!(
+        VolumeLost(member: MemberId) => harm(Reason::VolumeLost, format!(
             "the volume of {} is gone, empty or another one; an id never gets a second volume", short(*member),
         ));
 
-        /// Without a leader, the claims of these members are others than before. A backup tool may have restored them.
-        VolumesExchanged(members: Vec<MemberId>) => (Reason::VolumeLost, format!(
+        /// The claims of these members are others than before, and nobody leads. A backup tool may have restored them.
+        VolumesExchanged(members: Vec<MemberId>) => harm(Reason::VolumeLost, format!(
             "the claims of {} are others than before, and no member starts on them by itself; to begin a new store with \
              their volumes, delete this cluster while spec.storage.whenDeleted is Retain, and create it again with the \
              claims in spec.recovery.fromClaims", list(members),
         ));
 
-        VolumesGoing(members: Vec<MemberId>) => (Reason::VolumeLost, format!(
+        VolumesGoing(members: Vec<MemberId>) => wait(Reason::VolumeLost, format!(
             "somebody has deleted the claims of {}, whose volumes go as soon as their pods end: none is ended by the \
              operator; with three members or more delete the pod of one, and of the next once its successor has caught \
              up, else scale out first", list(members),
         ));
 
-        KeptAwake(members: Vec<MemberId>) => (Reason::VolumeLost, format!(
+        KeptAwake(members: Vec<MemberId>) => harm(Reason::VolumeLost, format!(
             "the cluster does not go to sleep: somebody has deleted the claims of {}, whose volumes go as soon as \
              their pods end; take spec.hibernated back, and the members can be replaced", list(members),
         ));
 
         Damaged(member: MemberId, what: String) =>
-            (Reason::MemberDamaged, format!("{} refuses its disk: {what}", short(*member)));
+            harm(Reason::MemberDamaged, format!("{} refuses its disk: {what}", short(*member)));
 
-        TooOld { members: Vec<MemberId>, known: u32, needed: u32 } => (Reason::MemberTooOld, format!(
+        TooOld(members: Vec<MemberId>, known: u32, needed: u32) => harm(Reason::MemberTooOld, format!(
             "{} cannot start: the image knows feature levels up to {known}, and the store runs at {needed}; nothing \
              is wrong with the volume, and an image that knows the level goes on from there", list(members),
         ));
 
-        VolumeRetired(member: MemberId) => (Reason::VolumeRetired, format!(
+        VolumeRetired(member: MemberId) => harm(Reason::VolumeRetired, format!(
             "the volume of {} is labelled taskstore.dev/retired while {0} belongs to the store; its pod is not made \
              again until the label is taken off", short(*member),
         ));
 
         /// A Secret that the spec names for the client port is missing or useless.
-        ClientSecret { name: String, state: ClientSecret } => (Reason::WaitingForCertificates, match state {
+        ClientSecret(name: String, state: ClientSecret) => wait(Reason::WaitingForCertificates, match state {
             ClientSecret::Missing => {
                 format!("the Secret {name} that spec.tls names is not there; no member can start without it")
             }
@@ -143,85 +160,81 @@ rows! {
             ClientSecret::Good => format!("the Secret {name} is good"),
         });
 
-        Leader => (Reason::WaitingForLeader, "waiting for a leader".into());
+        Leader => wait(Reason::WaitingForLeader, "waiting for a leader");
 
-        Initialized => (Reason::WaitingForLeader, "initialize was called; waiting for the first leader".into());
+        Initialized => wait(Reason::WaitingForLeader, "initialize was called; waiting for the first leader");
 
-        CatchUp(members: Vec<MemberId>) => (Reason::WaitingForCatchUp, format!(
+        CatchUp(members: Vec<MemberId>) => wait(Reason::WaitingForCatchUp, format!(
             "waiting for new members to catch up: {}", list(members),
         ));
 
-        HandOver { from: MemberId, to: MemberId } => (Reason::WaitingForHandOver, format!(
+        HandOver { from: MemberId, to: MemberId } => wait(Reason::WaitingForHandOver, format!(
             "{} leads and is about to go; handing over to {}", short(*from), short(*to),
         ));
 
-        NoSuccessor(leader: MemberId) => (Reason::WaitingForHandOver, format!(
+        NoSuccessor(leader: MemberId) => wait(Reason::WaitingForHandOver, format!(
             "{} leads and is about to go, and no remaining member is caught up to take over", short(*leader),
         ));
 
-        Rejoin(member: MemberId) => (Reason::WaitingForCatchUp, format!(
+        Rejoin(member: MemberId) => wait(Reason::WaitingForCatchUp, format!(
             "waiting for {} to be Ready and caught up with the changed spec", short(*member),
         ));
 
-        App { member: MemberId, trouble: String, until: Timestamp } => (Reason::WaitingForPods, format!(
+        App(member: MemberId, trouble: String, until: Timestamp) => wait(Reason::WaitingForPods, format!(
             "waiting for the containers beside {} to be Ready with the changed spec, at most until {}: {trouble}",
             short(*member), clock(*until),
         ));
 
-        TurnBlocked { next: MemberId, by: Vec<MemberId> } => (Reason::WaitingForMembers, format!(
+        TurnBlocked { next: MemberId, by: Vec<MemberId> } => wait(Reason::WaitingForMembers, format!(
             "{} takes the changed spec once all other voters are alive, caught up and Ready; waiting for {}",
             short(*next), list(by),
         ));
 
-        Turns(members: Vec<MemberId>) => (Reason::RollingOut, format!(
+        Turns(members: Vec<MemberId>) => wait(Reason::RollingOut, format!(
             "members that take the changed spec after that, one at a time: {}", list(members),
         ));
 
-        QuorumForRemoval { alive: usize, needed: usize } => (Reason::WaitingForQuorum, format!(
+        QuorumForRemoval { alive: usize, needed: usize } => wait(Reason::WaitingForQuorum, format!(
             "only {alive} of the members that would remain are alive, {needed} are needed",
         ));
 
-        VotersDown(members: Vec<MemberId>) => (Reason::WaitingForMembers, format!(
+        VotersDown(members: Vec<MemberId>) => wait(Reason::WaitingForMembers, format!(
             "voters are down or not Ready: {}; evictions wait until they are back", list(members),
         ));
 
-        ReplacementPause { member: MemberId, at: Timestamp } => (Reason::WaitingForReplacement, format!(
+        ReplacementPause { member: MemberId, at: Timestamp } => wait(Reason::WaitingForReplacement, format!(
             "{} is replaced at {}, unless it is well again before", short(*member), clock(*at),
         ));
 
-        ReplacementLimit { member: MemberId, max: i32, at: Timestamp } => (Reason::ReplacementLimit, format!(
+        ReplacementLimit { member: MemberId, max: i32, at: Timestamp } => wait(Reason::ReplacementLimit, format!(
             "{} is to be replaced, and as many replacements as spec.replacement.maxPerHour allows ({max}) began within \
              the last hour; it is replaced at {}, unless it is well again before", short(*member), clock(*at),
         ));
 
-        NothingToReplaceFrom(member: MemberId) => (Reason::NothingToReplaceFrom, format!(
+        NothingToReplaceFrom(member: MemberId) => wait(Reason::NothingToReplaceFrom, format!(
             "{} is the only voter: there is no other to replace it from", short(*member),
         ));
 
-        Acknowledgement {
-            source: MemberId,
-            nonce: String,
-            /// The nonce that the spec carries instead.
-            void: Option<String>
-        } => {
+        /// `void` is the nonce that the spec carries instead.
+        Acknowledgement(source: MemberId, nonce: String, void: Option<String>) => {
             let given = void.as_ref().map_or(String::new(), |void| {
                 format!("; what it carries now ({void}) is about another situation")
             });
-            (Reason::WaitingForAcknowledgement, format!(
+            wait(Reason::WaitingForAcknowledgement, format!(
                 "a majority of voters is lost; nothing is done about it unless spec.recovery.acknowledge is set to \
                  {nonce}: then the store goes on from {} alone, without what status.recovery.lossBound says{given}",
                 short(*source),
             ))
         };
 
-        Incarnations(member: MemberId) => (Reason::Recovering, format!(
+        Incarnations(member: MemberId) => wait(Reason::Recovering, format!(
             "{} asks the bucket which incarnations were taken", short(*member),
         ));
 
         /// Pods of the lost incarnation whose end nobody confirms.
         Unconfirmed { members: Vec<MemberId>, source: MemberId } => {
             let ids = members.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-            (Reason::WaitingForPodDeletion, match members.contains(source) {
+            wait(Reason::WaitingForPodDeletion, match members.contains(source) {
                 true => format!(
                     "the store is to go on from {}, whose own pod is not gone; take back spec.recovery.acknowledge to \
                      choose anew", short(*source),
@@ -234,9 +247,9 @@ rows! {
         };
 
         Rewrite(from: MemberId) =>
-            (Reason::Recovering, format!("the volume of {} is being rewritten", short(*from)));
+            wait(Reason::Recovering, format!("the volume of {} is being rewritten", short(*from)));
 
-        RestoreOrder { name: String, has_ended: bool } => (Reason::WaitingForRestore, match has_ended {
+        RestoreOrder { name: String, has_ended: bool } => wait(Reason::WaitingForRestore, match has_ended {
             false => format!("the cluster begins with what the TaskStoreRestore {name} has ordered; waiting for it"),
             true => format!(
                 "the TaskStoreRestore {name} has failed or was for another cluster; delete this one and order another \
@@ -245,7 +258,7 @@ rows! {
         });
 
         /// How far a member has filled its volume from a bucket.
-        Restore { member: MemberId, filled: Option<Filled> } => {
+        Restore(member: MemberId, filled: Option<Filled>) => {
             let member = short(*member);
             let words = match filled {
                 Some(Filled::Refused(words)) => format!("nothing was restored: {words}"),
@@ -259,36 +272,36 @@ rows! {
                 Some(Filled::Done { .. }) | None => format!("{member} fills its volume from the bucket"),
             };
             let is_refused = matches!(filled, Some(Filled::Refused(_)));
-            (if is_refused { Reason::RestoreRefused } else { Reason::Restoring }, words)
+            wait(if is_refused { Reason::RestoreRefused } else { Reason::Restoring }, words)
         };
 
         /// A member is to be fenced, and no other voter could lead.
-        Successor(member: MemberId) => (Reason::WaitingForSuccessor, format!(
+        Successor(member: MemberId) => wait(Reason::WaitingForSuccessor, format!(
             "{} is fenced once another voter is alive and caught up that spec.fenced does not name", short(*member),
         ));
 
-        VolumesGrowing(members: Vec<MemberId>) => (Reason::WaitingForVolumes, format!(
+        VolumesGrowing(members: Vec<MemberId>) => wait(Reason::WaitingForVolumes, format!(
             "waiting for the volumes of {} to grow", list(members),
         ));
 
         GrowthRefused { members: Vec<MemberId>, words: String, way_out: WayOut } => {
             let otherwise = way_out.words();
-            (Reason::VolumeGrowthRefused, format!(
+            harm(Reason::VolumeGrowthRefused, format!(
                 "the volumes of {} stay as large as they are: {words}; let the storage class expand volumes, or \
                  {otherwise}", list(members),
             ))
         };
 
-        Budget => (Reason::WaitingForBudget,
-            "waiting for the status of the disruption budget to show the pods as they are now".into(),
+        Budget => wait(Reason::WaitingForBudget,
+            "waiting for the status of the disruption budget to show the pods as they are now",
         );
 
-        Evictions => (Reason::WaitingForEvictions,
-            "waiting for evictions that were granted before the budget closed".into(),
+        Evictions => wait(Reason::WaitingForEvictions,
+            "waiting for evictions that were granted before the budget closed",
         );
 
         JointConfiguration =>
-            (Reason::WaitingForMembership, "a half-done configuration change is being finished".into());
+            wait(Reason::WaitingForMembership, "a half-done configuration change is being finished");
     }
 }
 
@@ -307,53 +320,11 @@ rows! {
 }
 
 impl Waiting {
-    /// Takes up another wait that differs only in its members, so that people read one sentence. Returns false if the
-    /// other one is of another kind.
-    pub fn absorb(&mut self, other: &Self) -> bool {
-        let mut other = other.clone();
-        let (Some(known), Some(more)) = (self.members(), other.members()) else {
-            return *self == other;
-        };
-        let more = std::mem::replace(more, known.clone());
-        let is_alike = *self == other;
-        if let Some(known) = self.members().filter(|_| is_alike) {
-            known.extend(more);
-        }
-        is_alike
-    }
-
-    /// Returns the members of a wait that is told once for all of them.
-    fn members(&mut self) -> Option<&mut Vec<MemberId>> {
-        match self {
-            Self::PodsStarting(members, _)
-            | Self::PodsGone(members)
-            | Self::VolumesGrowing(members)
-            | Self::VolumesExchanged(members)
-            | Self::GrowthRefused { members, .. }
-            | Self::TooOld { members, .. } => Some(members),
-            _ => None,
-        }
-    }
-
-    /// Whether members or their data are in danger, which the condition Degraded then says as well.
-    pub fn degrades(&self) -> bool {
-        matches!(
-            self,
-            Self::VolumeLost(_)
-                | Self::VolumesExchanged(_)
-                | Self::KeptAwake(_)
-                | Self::VolumeRetired(_)
-                | Self::Damaged(..)
-                | Self::TooOld { .. }
-                | Self::GrowthRefused { .. }
-        )
-    }
-
     pub fn reason(&self) -> Reason {
-        self.told().0
+        self.told().said.1
     }
 
     pub fn words(&self) -> String {
-        self.told().1
+        self.told().said.2
     }
 }

@@ -75,16 +75,16 @@ impl<'a> Wanted<'a> {
         }
         let hash = self.hashes.get(&pod.renderer_revision);
         let is_rendered_otherwise = hash.is_some_and(|hash| *hash != pod.template_hash);
-        // The token is no part of the hash either: a pod that has one keeps it when the rules are taken away.
+        // The token is no part of the hash: a pod that has one keeps it when the rules are taken away.
         let app = pod.app.as_ref();
         let lacks_token =
             self.audience.is_some() && app.is_some_and(|app| app.audience != self.audience);
-        // Not a part of the hash: a GitOps tool may take the time out of the spec again, or put an earlier one
-        // back, and that must not restart everything a second time.
+        // `restartedAt` is no part of the hash: a GitOps tool may take it out of the spec again, or put an earlier
+        // one back, and that must not restart everything a second time.
         if is_rendered_otherwise || lacks_token || self.restarted_at > pod.restarted_at {
             Some(Due::Template)
         } else if pod.named_image.as_ref() == self.named_image {
-            // Without a name it keeps what it was made with: another operator's default restarts nobody.
+            // A pod keeps its image while the spec names none, so another operator's default restarts nobody.
             app.is_some_and(|app| app.images != self.app_images)
                 .then_some(Due::App)
         } else if pod.image == self.image {
@@ -93,15 +93,17 @@ impl<'a> Wanted<'a> {
             Some(Due::Image)
         }
     }
+
+    /// Returns what a pod lacks, if a container has to restart for it.
+    pub fn restart(&self, pod: &Pod) -> Option<Due> {
+        self.due(pod).filter(|due| *due != Due::Name)
+    }
 }
 
-/// Members whose pod is not yet what the spec asks for.
+/// Returns the members whose pod is not yet what the spec asks for.
 pub fn outdated(cluster: &TaskStoreCluster, observed: &Observed) -> Vec<MemberId> {
     let wanted = Wanted::of(cluster, observed);
-    let is_outdated = |pod: &&Pod| {
-        pod.start == Start::Serve && wanted.due(pod).is_some_and(|due| due != Due::Name)
-    };
+    let is_outdated = |pod: &&Pod| pod.start == Start::Serve && wanted.restart(pod).is_some();
     let pods = observed.pods.values().filter(is_outdated);
-    let members: BTreeSet<MemberId> = pods.map(|pod| pod.member).collect();
-    members.into_iter().collect()
+    Vec::from_iter(BTreeSet::from_iter(pods.map(|pod| pod.member)))
 }

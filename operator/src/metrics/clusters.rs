@@ -2,9 +2,9 @@
 //! only the hundred worst are named.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use crds::{ConditionType, Reason, TaskStoreCluster};
@@ -17,9 +17,11 @@ use prometheus_client::encoding::{
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Unit;
+use tokio::time::Instant;
 
 use super::Labels;
-use crate::world::{Key, key};
+use crate::clients::orders::Orders;
+use crate::world::{Key, key, recorded};
 
 /// Clusters that one metric names.
 const NAMED_MAX: usize = 100;
@@ -27,11 +29,9 @@ const NAMED_MAX: usize = 100;
 /// The type, status and reason of a condition.
 type Said = (ConditionType, &'static str, Reason);
 
-#[derive(Clone)]
 pub struct Clusters {
-    /// Empty until the controller runs.
-    caches: Arc<OnceLock<Vec<Store<TaskStoreCluster>>>>,
-    unshipped: Arc<dyn Fn() -> BTreeMap<Key, Duration> + Send + Sync>,
+    pub caches: Vec<Store<TaskStoreCluster>>,
+    pub orders: Arc<Orders>,
 }
 
 impl fmt::Debug for Clusters {
@@ -40,85 +40,64 @@ impl fmt::Debug for Clusters {
     }
 }
 
-impl Clusters {
-    pub fn new(unshipped: impl Fn() -> BTreeMap<Key, Duration> + Send + Sync + 'static) -> Self {
-        Self {
-            caches: Arc::default(),
-            unshipped: Arc::new(unshipped),
-        }
-    }
-
-    pub fn fill(&self, caches: Vec<Store<TaskStoreCluster>>) {
-        let _ = self.caches.set(caches);
+impl Collector for Clusters {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let clusters = Vec::from_iter(self.caches.iter().flat_map(Store::state));
+        conditions(&mut encoder, &clusters)?;
+        let now = (Timestamp::now(), Instant::now());
+        let windows = clusters.iter().filter_map(|cluster| {
+            let unshipped = self.orders.unshipped(&key(cluster), now.1);
+            let known = backup_age(cluster, now.0).into_iter();
+            let known = known.chain(unshipped.map(|age| (true, age)));
+            let (is_shipped, window) = known.max_by_key(|(_, window)| *window)?;
+            Some((Reverse(window), key(cluster), is_shipped))
+        });
+        loss_windows(&mut encoder, windows.collect())
     }
 }
 
-impl Collector for Clusters {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let caches = self.caches.get().into_iter().flatten();
-        let clusters: Vec<Arc<TaskStoreCluster>> = caches.flat_map(Store::state).collect();
-
-        let mut counts = BTreeMap::<Said, i64>::new();
-        for said in clusters.iter().flat_map(|cluster| said(cluster)) {
-            *counts.entry(said).or_default() += 1;
+fn conditions(encoder: &mut DescriptorEncoder<'_>, all: &[Arc<TaskStoreCluster>]) -> fmt::Result {
+    let mut counts = BTreeMap::<Said, i64>::new();
+    // The list of condition types begins with those that matter most, so the worst clusters come first.
+    let mut troubles = BTreeSet::new();
+    for cluster in all {
+        said(cluster).for_each(|said| *counts.entry(said).or_default() += 1);
+        let theirs = BTreeSet::from_iter(said(cluster).filter(is_trouble));
+        if !theirs.is_empty() {
+            troubles.insert((theirs, key(cluster)));
         }
-        let counts = counts
-            .into_iter()
-            .map(|(said, count)| (labels(said), count));
-        let help = "Clusters by what their conditions say";
-        gauges(&mut encoder, ("clusters", help, None), counts)?;
-
-        let troubles = clusters.iter().map(|cluster| {
-            let mut troubles: Vec<Said> = said(cluster).filter(is_trouble).collect();
-            troubles.sort();
-            (troubles, key(cluster))
-        });
-        let mut troubles: Vec<_> = troubles.filter(|(all, _)| !all.is_empty()).collect();
-        // The list of condition types begins with those that matter most.
-        troubles.sort();
-        let troubles = troubles.iter().take(NAMED_MAX);
-        let troubles = troubles.flat_map(|(all, key)| {
-            let all = all.iter();
-            all.map(move |said| ((named(key), labels(*said)), 1_i64))
-        });
-        let help =
-            "1 for each condition of a cluster that a person should know of; 100 clusters at most";
-        gauges(&mut encoder, ("cluster_trouble", help, None), troubles)?;
-
-        let (now, unshipped) = (Timestamp::now(), (self.unshipped)());
-        let windows = clusters.iter();
-        let windows = windows.filter_map(|cluster| loss_window(cluster, &unshipped, now));
-        let mut windows: Vec<(Key, bool, Duration)> = windows.collect();
-        windows.sort_by_key(|(key, _, window)| (Reverse(*window), key.clone()));
-        let longest = [true, false].map(|log_shipping| {
-            let mut alike = windows
-                .iter()
-                .filter(|(_, shipped, _)| *shipped == log_shipping);
-            let window = alike
-                .next()
-                .map_or(Duration::ZERO, |(_, _, window)| *window);
-            (shipping(log_shipping), window.as_secs_f64())
-        });
-        let unit = Some(&Unit::Seconds);
-        let help = "Age of the newest state that a restore could reach, for the cluster where it is oldest, with \
-                    and without log shipping";
-        gauges(&mut encoder, ("data_loss_window", help, unit), longest)?;
-
-        let oldest = windows
-            .iter()
-            .take(NAMED_MAX)
-            .map(|(key, log_shipping, window)| {
-                let labels = (named(key), shipping(*log_shipping));
-                (labels, window.as_secs_f64())
-            });
-        let help =
-            "Age of the newest state of a cluster that a restore could reach; the 100 oldest";
-        gauges(
-            &mut encoder,
-            ("cluster_data_loss_window", help, unit),
-            oldest,
-        )
     }
+    let counts = counts.into_iter().map(|(it, count)| (labels(it), count));
+    let help = "Clusters by what their conditions say";
+    gauges(encoder, ("clusters", help, None), counts)?;
+
+    let worst = troubles.iter().take(NAMED_MAX);
+    let worst =
+        worst.flat_map(|(all, key)| all.iter().map(|it| ((named(key), labels(*it)), 1_i64)));
+    let help =
+        "1 for each condition of a cluster that a person should know of; 100 clusters at most";
+    gauges(encoder, ("cluster_trouble", help, None), worst)
+}
+
+/// The age of the newest state that a restore of a cluster could reach, and whether its log should be shipped.
+type Window = (Reverse<Duration>, Key, bool);
+
+fn loss_windows(encoder: &mut DescriptorEncoder<'_>, windows: BTreeSet<Window>) -> fmt::Result {
+    let longest = [true, false].map(|is_shipped| {
+        let first = windows.iter().find(|window| window.2 == is_shipped);
+        let seconds = first.map_or(0.0, |(Reverse(age), ..)| age.as_secs_f64());
+        (shipping(is_shipped), seconds)
+    });
+    let unit = Some(&Unit::Seconds);
+    let help = "Age of the newest state that a restore could reach, for the cluster where it is oldest, with \
+                and without log shipping";
+    gauges(encoder, ("data_loss_window", help, unit), longest)?;
+
+    let oldest = windows.iter().take(NAMED_MAX);
+    let oldest = oldest
+        .map(|(age, key, is_shipped)| ((named(key), shipping(*is_shipped)), age.0.as_secs_f64()));
+    let help = "Age of the newest state of a cluster that a restore could reach; the 100 oldest";
+    gauges(encoder, ("cluster_data_loss_window", help, unit), oldest)
 }
 
 /// Encodes a metric with one value for each set of labels.
@@ -158,8 +137,7 @@ fn labels((condition, status, reason): Said) -> Labels<3> {
 /// Returns a cluster's conditions, as far as their types, statuses and reasons are ours. Conditions that
 /// others write must not create new series.
 fn said(cluster: &TaskStoreCluster) -> impl Iterator<Item = Said> {
-    let conditions = cluster.status.iter().flat_map(|status| &status.conditions);
-    conditions.filter_map(|known| {
+    recorded(cluster).conditions.iter().filter_map(|known| {
         let mut statuses = ["True", "False", "Unknown"].into_iter();
         let status = statuses.find(|word| *word == known.status)?;
         let condition = ConditionType::parse(&known.type_)?;
@@ -178,20 +156,6 @@ fn is_trouble((condition, status, reason): &Said) -> bool {
     }
 }
 
-/// Returns how old the newest state is that a restore of a cluster could reach, and whether its log should be shipped.
-/// None for a cluster without backups.
-fn loss_window(
-    cluster: &TaskStoreCluster,
-    unshipped: &BTreeMap<Key, Duration>,
-    now: Timestamp,
-) -> Option<(Key, bool, Duration)> {
-    let key = key(cluster);
-    let unshipped = unshipped.get(&key).map(|unshipped| (true, *unshipped));
-    let windows = backup_age(cluster, now).into_iter().chain(unshipped);
-    let (is_shipped, window) = windows.max_by_key(|(_, window)| *window)?;
-    Some((key, is_shipped, window))
-}
-
 /// Returns how old a cluster's newest recoverable state is, and whether its log should be shipped. With log
 /// shipping, `recoverableTo` in status lags behind the bucket, so the age counts from `unshippedSince`, and
 /// there is none while shipping works. Returns none for a cluster that is hibernated or whose backups are
@@ -201,7 +165,7 @@ fn backup_age(cluster: &TaskStoreCluster, now: Timestamp) -> Option<(bool, Durat
     if policy.suspend || cluster.spec.hibernated {
         return None;
     }
-    let backup = cluster.status.as_ref().and_then(|it| it.backup.as_ref());
+    let backup = recorded(cluster).backup.as_ref();
     let newest = backup.and_then(|backup| backup.recoverable_to.as_ref());
     let since = match policy.log_shipping && newest.is_some() {
         true => backup?.unshipped_since.as_ref()?,

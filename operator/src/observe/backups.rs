@@ -9,20 +9,15 @@ use super::objects::life;
 use crate::world::backups::{Backup, Backups, Orders};
 
 impl Backups {
-    /// Collects a cluster's backups from those of its namespace, and what restores read of them. `restores`
+    /// Collects a cluster's backups, and what restores read of them. `restores`
     /// are from all namespaces, because a clone is often made in another one.
     pub fn of(
         cluster: &TaskStoreCluster,
         backups: &[Arc<TaskStoreBackup>],
         restores: &[Arc<TaskStoreRestore>],
     ) -> Self {
-        let name = cluster.name_any();
-        let theirs = backups.iter().filter(|one| one.spec.cluster == name);
-        let objects = theirs.filter_map(|one| backup(one));
-        let in_use: Vec<_> = restores
-            .iter()
-            .filter_map(|one| reads(one, cluster))
-            .collect();
+        let objects = backups.iter().filter_map(|one| backup(one));
+        let in_use = Vec::from_iter(restores.iter().filter_map(|one| reads(one, cluster)));
         Self {
             objects: objects.map(|one| (one.name.clone(), one)).collect(),
             is_any_in_use: in_use.contains(&None),

@@ -1,134 +1,157 @@
 //! Caches what one watch has seen, with an index by cluster, so that a pass reads only the objects of its own
-//! cluster.
+//! cluster. kube's own store has no such index, and holds only whole objects.
 
-use std::borrow::Cow;
-use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::mem::take;
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
-use futures::FutureExt;
-use kube::runtime::reflector::{self, Lookup, ObjectRef, Store};
+use kube::ResourceExt;
 use kube::runtime::watcher::Event;
 use serde::de::DeserializeOwned;
 
-use super::kinds::{ClusterRef, OfCluster, Packed};
+use super::kinds::{OfCluster, Packed};
+use crate::world::Key;
 
-/// The objects of one kind. Every watch event must first be applied to the store and then passed to `note`.
+/// The objects of one kind, each kept as a `V`.
 #[derive(Clone)]
-pub struct Cache<K: OfCluster> {
-    pub store: Store<K>,
-    /// Names of the objects of each cluster. It may hold names of deleted objects, but never misses an
-    /// existing one.
-    names: Arc<RwLock<HashMap<ClusterRef, BTreeSet<String>>>>,
+pub struct Cache<V>(Arc<RwLock<Known<V>>>);
+
+struct Known<V> {
+    /// The objects by namespace and name, each with its cluster.
+    objects: HashMap<Key, (Key, V)>,
+    /// The names of the objects of each cluster.
+    names: BTreeMap<Key, BTreeSet<String>>,
+    /// The objects of a list that is still being read.
+    listed: Vec<(Key, (Key, V))>,
+    is_filled: bool,
 }
 
-impl<K: OfCluster> Default for Cache<K> {
-    fn default() -> Self {
-        Self::filled(std::iter::empty::<K>())
+impl<V> Known<V> {
+    fn insert(&mut self, key: Key, (cluster, value): (Key, V)) {
+        // The label of the object may have named another cluster before.
+        self.remove(&key);
+        self.names
+            .entry(cluster.clone())
+            .or_default()
+            .insert(key.1.clone());
+        self.objects.insert(key, (cluster, value));
     }
-}
 
-impl<K: OfCluster> Cache<K> {
-    /// Returns an empty cache over a store that a watch is about to fill.
-    pub fn over(store: Store<K>) -> Self {
-        Self {
-            store,
-            names: Arc::default(),
+    fn remove(&mut self, key: &Key) {
+        if let Some((cluster, _)) = self.objects.remove(key)
+            && let Some(names) = self.names.get_mut(&cluster)
+        {
+            names.remove(&key.1);
         }
     }
+}
 
-    /// Whether the cache holds everything that existed when the watch began.
-    pub fn is_filled(&self) -> bool {
-        matches!(self.store.wait_until_ready().now_or_never(), Some(Ok(())))
+impl<V: Clone> Default for Cache<V> {
+    /// Returns a cache that no watch has filled yet.
+    fn default() -> Self {
+        Self(Arc::new(RwLock::new(Known {
+            objects: HashMap::new(),
+            names: BTreeMap::new(),
+            listed: Vec::new(),
+            is_filled: false,
+        })))
     }
+}
 
+impl<V: Clone> Cache<V> {
     /// Returns a cache with fixed content.
-    pub fn filled(objects: impl IntoIterator<Item = impl Into<K>>) -> Self {
-        let (store, mut writer) = reflector::store();
-        let cache = Self::over(store);
-        let objects = objects.into_iter().map(|one| Event::InitApply(one.into()));
-        for event in [Event::Init]
+    pub fn filled<K: OfCluster + Into<V>>(objects: impl IntoIterator<Item = K>) -> Self {
+        let cache = Self::default();
+        for event in objects
             .into_iter()
-            .chain(objects)
+            .map(Event::InitApply)
             .chain([Event::InitDone])
         {
-            writer.apply_watcher_event(&event);
-            cache.note(&event);
+            cache.note(event, K::into);
         }
         cache
     }
 
-    /// Updates the index after an event, and returns the clusters to wake. The objects of a new list wake
-    /// their clusters only when the list is complete.
-    pub fn note(&self, event: &Event<K>) -> Vec<ClusterRef> {
-        let mut names = self.names.write().unwrap_or_else(PoisonError::into_inner);
+    /// Applies an event of the watch, and returns the clusters to wake. The objects of a new list count only when the
+    /// list is complete.
+    pub fn note<K: OfCluster>(&self, event: Event<K>, keep: impl Fn(K) -> V) -> Vec<Key> {
+        let entry = |mut object: K| {
+            let namespace = object.namespace()?;
+            let cluster = (namespace.clone(), object.cluster()?.to_owned());
+            object.meta_mut().managed_fields = None;
+            object.slim();
+            // A parsed object has spare capacity. Its clone has none, so the cache takes less memory.
+            Some((
+                (namespace, object.name_any()),
+                (cluster, keep(object.clone())),
+            ))
+        };
+        let mut known = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut woken = BTreeSet::new();
         match event {
-            Event::Init => Vec::new(),
-            Event::Apply(object) | Event::InitApply(object) => {
-                let cluster = object.cluster();
-                if let Some(cluster) = cluster.clone() {
-                    names.entry(cluster).or_default().extend(name(object));
+            Event::Init => known.listed.clear(),
+            Event::InitApply(object) => known.listed.extend(entry(object)),
+            Event::Apply(object) => {
+                if let Some((key, entry)) = entry(object) {
+                    woken.insert(entry.0.clone());
+                    known.insert(key, entry);
                 }
-                let is_stored = matches!(event, Event::Apply(_));
-                cluster.filter(|_| is_stored).into_iter().collect()
             }
             Event::Delete(object) => {
-                let cluster = object.cluster();
-                let theirs = cluster.as_ref().and_then(|cluster| names.get_mut(cluster));
-                if let (Some(theirs), Some(name)) = (theirs, name(object)) {
-                    theirs.remove(&name);
-                }
-                cluster.into_iter().collect()
+                let key = (object.namespace().unwrap_or_default(), object.name_any());
+                woken.extend(known.objects.get(&key).map(|(cluster, _)| cluster.clone()));
+                known.remove(&key);
             }
-            // Objects that were deleted while the watch was interrupted cause no events, so every cluster is
-            // woken.
+            // Objects that were deleted while the watch was interrupted cause no events, so every cluster is woken.
             Event::InitDone => {
-                let all = names.keys().cloned().collect();
-                names.retain(|cluster, theirs| {
-                    theirs.retain(|name| self.get(cluster, name).is_some());
-                    !theirs.is_empty()
-                });
-                all
+                woken.extend(take(&mut known.names).into_keys());
+                (known.objects, known.is_filled) = (HashMap::new(), true);
+                for (key, entry) in take(&mut known.listed) {
+                    woken.insert(entry.0.clone());
+                    known.insert(key, entry);
+                }
             }
         }
+        Vec::from_iter(woken)
     }
 
-    pub fn of(&self, cluster: &ClusterRef) -> Vec<Arc<K>> {
-        let names = self.names.read().unwrap_or_else(PoisonError::into_inner);
-        let names = names.get(cluster).into_iter().flatten();
-        let found = names.filter_map(|name| self.get(cluster, name));
-        // The object's label may name another cluster by now.
-        let found = found.filter(|object| object.cluster().as_ref() == Some(cluster));
-        found.collect()
+    fn known(&self) -> RwLockReadGuard<'_, Known<V>> {
+        self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns all clusters that have objects of this kind.
-    pub fn clusters(&self) -> Vec<ClusterRef> {
-        let names = self.names.read().unwrap_or_else(PoisonError::into_inner);
-        names.keys().cloned().collect()
+    /// Whether the cache holds everything that existed when the watch began.
+    pub fn is_filled(&self) -> bool {
+        self.known().is_filled
     }
 
-    /// Returns an object by its name, from the namespace of the cluster.
-    pub fn get(&self, cluster: &ClusterRef, name: &str) -> Option<Arc<K>> {
-        let namespace = cluster.namespace.as_deref()?;
-        self.store.get(&ObjectRef::new(name).within(namespace))
+    pub fn of(&self, cluster: &Key) -> Vec<V> {
+        let known = self.known();
+        let names = known.names.get(cluster).into_iter().flatten();
+        let found = names.filter_map(|name| known.objects.get(&(cluster.0.clone(), name.clone())));
+        found.map(|(_, value)| value.clone()).collect()
+    }
+
+    pub fn all(&self) -> Vec<V> {
+        Vec::from_iter(self.known().objects.values().map(|(_, it)| it.clone()))
+    }
+
+    /// Returns all clusters that have objects of this kind, or have had some since the last list.
+    pub fn clusters(&self) -> Vec<Key> {
+        self.known().names.keys().cloned().collect()
     }
 }
 
-impl<K: OfCluster + DeserializeOwned> Cache<Packed<K>> {
+impl<K: Clone + DeserializeOwned> Cache<Packed<K>> {
     /// Unpacks the objects of a cluster.
-    pub fn read_all(&self, cluster: &ClusterRef) -> Vec<K> {
-        let packed = self.of(cluster);
-        packed.iter().map(|packed| packed.unpack()).collect()
+    pub fn read_all(&self, cluster: &Key) -> Vec<K> {
+        self.of(cluster).iter().map(Packed::unpack).collect()
     }
 
     /// Unpacks an object by its name, from the namespace of the cluster.
-    pub fn read(&self, cluster: &ClusterRef, name: &str) -> Option<K> {
-        self.get(cluster, name).map(|packed| packed.unpack())
+    pub fn read(&self, (namespace, _): &Key, name: &str) -> Option<K> {
+        let key = (namespace.clone(), name.to_owned());
+        Some(self.known().objects.get(&key)?.1.unpack())
     }
-}
-
-fn name(object: &impl Lookup) -> Option<String> {
-    object.name().map(Cow::into_owned)
 }
 
 #[cfg(test)]
@@ -136,7 +159,6 @@ mod tests {
     use super::*;
     use crds::names::label;
     use k8s_openapi::api::core::v1::Pod;
-    use kube::ResourceExt;
 
     fn pod(name: &str, cluster: &str) -> Pod {
         let mut pod = Pod::default();
@@ -149,17 +171,11 @@ mod tests {
 
     #[test]
     fn a_cluster_has_what_was_last_seen_to_be_its_own() {
-        let (store, mut writer) = reflector::store();
-        let cache = Cache::over(store);
+        let cache = Cache::default();
         let mut woken = Vec::new();
         let mut tell = |event: Event<Pod>| {
-            writer.apply_watcher_event(&event);
-            woken = cache.note(&event);
-            ["one", "two"].map(|cluster| {
-                let theirs = cache.of(&ObjectRef::new(cluster).within("shop"));
-                let names = theirs.iter().map(|pod| pod.name_any());
-                names.collect::<Vec<_>>().join(" ")
-            })
+            woken = cache.note(event, |pod| pod.name_any());
+            ["one", "two"].map(|cluster| cache.of(&("shop".into(), cluster.into())).join(" "))
         };
         tell(Event::Init);
         tell(Event::InitApply(pod("a", "one")));
@@ -172,10 +188,10 @@ mod tests {
         assert_eq!(tell(Event::Delete(pod("c", "one"))), ["", "a b"]);
         // The watch was interrupted, and b was deleted meanwhile.
         tell(Event::Init);
-        tell(Event::InitApply(pod("a", "one")));
+        let unchanged = tell(Event::InitApply(pod("a", "one")));
+        assert_eq!(unchanged, ["", "a b"], "the list is not complete");
         assert_eq!(tell(Event::InitDone), ["a", ""]);
-        woken.sort_by(|one, other| one.name.cmp(&other.name));
-        let woken: Vec<_> = woken.iter().map(|cluster| &*cluster.name).collect();
+        let woken: Vec<_> = woken.iter().map(|(_, cluster)| cluster).collect();
         assert_eq!(woken, ["one", "two"], "who has lost one hears of it too");
     }
 }

@@ -10,6 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Deserialize;
 
 use super::objects::{life, owner, trouble_of};
+use crate::resources::annotation_of;
 use crate::resources::drill::CONTAINER;
 use crate::world::backups::interrupted;
 use crate::world::{DrillPod, Owner};
@@ -18,27 +19,19 @@ use crate::world::{DrillPod, Owner};
 #[derive(Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Report {
-    Drilled(Drilled),
-    Problem(Problem),
-}
-
-#[derive(Deserialize)]
-struct Problem {
-    words: String,
-    /// Whether another try would end in the same way.
-    is_final: bool,
-}
-
-#[derive(Deserialize)]
-struct Drilled {
-    restorable: Facts,
-    compared: Option<String>,
-    gap: Option<String>,
+    Drilled {
+        restorable: Facts,
+        compared: Option<String>,
+        gap: Option<String>,
+    },
+    /// `is_final` says whether another try would end in the same way.
+    Problem { words: String, is_final: bool },
 }
 
 #[derive(Deserialize)]
 struct Facts {
-    lineage: OfLineage,
+    #[serde(with = "OfLineage")]
+    lineage: Lineage,
     backup: String,
     log_id: LogId,
     wall_time_ms: i64,
@@ -47,6 +40,7 @@ struct Facts {
 }
 
 #[derive(Deserialize)]
+#[serde(remote = "Lineage")]
 struct OfLineage {
     cluster_id: String,
     incarnation: u16,
@@ -57,9 +51,8 @@ struct OfLineage {
 pub fn drill(pod: &core::Pod, cluster_uid: &str) -> Option<DrillPod> {
     let meta = &pod.metadata;
     let status = pod.status.clone().unwrap_or_default();
-    let annotations = meta.annotations.as_ref()?;
-    let about = annotations.get(annotation::DRILL_OF)?;
-    let shipped_to = annotations.get(annotation::SHIPPED_TO);
+    let about = annotation_of(meta, annotation::DRILL_OF)?;
+    let shipped_to = annotation_of(meta, annotation::SHIPPED_TO);
     if owner(meta, cluster_uid) != Owner::Ours {
         return None;
     }
@@ -74,7 +67,7 @@ pub fn drill(pod: &core::Pod, cluster_uid: &str) -> Option<DrillPod> {
         uid: meta.uid.clone()?,
         created: meta.creation_timestamp.as_ref()?.0,
         life: life(meta),
-        about: about.clone(),
+        about: about.to_owned(),
         shipped_to: shipped_to.and_then(|to| to.parse().ok()),
         pending,
         end: end.then(|| ended(about, meta.creation_timestamp.as_ref(), &status)),
@@ -84,46 +77,39 @@ pub fn drill(pod: &core::Pod, cluster_uid: &str) -> Option<DrillPod> {
 fn ended(about: &str, created: Option<&Time>, status: &core::PodStatus) -> Drill {
     let mut containers = status.container_statuses.iter().flatten();
     let ended = containers.find_map(|known| known.state.as_ref()?.terminated.as_ref());
-    let at = ended
-        .and_then(|ended| ended.finished_at.as_ref())
-        .or(created);
+    let at = ended.and_then(|it| it.finished_at.as_ref()).or(created);
     let message = ended.and_then(|ended| ended.message.as_deref());
     let report = message.and_then(|message| serde_json::from_str(message).ok());
-    let drill = interrupted(at.map_or(Timestamp::UNIX_EPOCH, |at| at.0), about, None);
+    let mut drill = interrupted(at.map_or(Timestamp::UNIX_EPOCH, |at| at.0), about, None);
     match report {
-        Some(Report::Drilled(drilled)) => Drill {
-            outcome: DrillOutcome::Passed,
-            restorable: Some(restored(drilled.restorable)),
-            compared: drilled.compared,
-            gap: drilled.gap,
-            ..drill
-        },
-        Some(Report::Problem(problem)) => Drill {
-            outcome: match problem.is_final {
-                true => DrillOutcome::Failed,
-                false => DrillOutcome::Interrupted,
-            },
-            message: Some(problem.words),
-            ..drill
-        },
+        Some(Report::Drilled {
+            restorable,
+            compared,
+            gap,
+        }) => {
+            drill.outcome = DrillOutcome::Passed;
+            drill.restorable = Some(restored(restorable));
+            (drill.compared, drill.gap) = (compared, gap);
+        }
+        Some(Report::Problem { words, is_final }) => {
+            drill.message = Some(words);
+            if is_final {
+                drill.outcome = DrillOutcome::Failed;
+            }
+        }
         // A drill without a report was killed. The container has the reason, or the pod.
         None => {
             let reason = ended.and_then(|ended| ended.reason.as_deref());
             let reason = reason.or(status.reason.as_deref()).unwrap_or("no reason");
-            Drill {
-                message: Some(format!("it was killed: {reason}")),
-                ..drill
-            }
+            drill.message = Some(format!("it was killed: {reason}"));
         }
     }
+    drill
 }
 
 fn restored(facts: Facts) -> Restored {
     Restored {
-        parent: Lineage {
-            cluster_id: facts.lineage.cluster_id,
-            incarnation: facts.lineage.incarnation,
-        },
+        parent: facts.lineage,
         backup: facts.backup,
         log_id: facts.log_id,
         restored_to: whole_seconds(facts.wall_time_ms),

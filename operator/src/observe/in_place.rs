@@ -7,27 +7,19 @@ use kube::ResourceExt;
 
 use crate::world::{InPlace, RestoreOrder};
 
-/// Returns the open restores in place of a cluster, oldest first, from all restores of its namespace.
+/// Returns the open restores in place of a cluster, oldest first, from the restores that name it.
 /// Restores that are being deleted, or that were for an earlier cluster of the same name, do not count.
 pub fn in_place(cluster: &TaskStoreCluster, restores: &[Arc<TaskStoreRestore>]) -> Vec<InPlace> {
-    let mut found: Vec<InPlace> = restores
-        .iter()
-        .filter(|restore| restore.metadata.deletion_timestamp.is_none())
-        .filter(|restore| Some(&restore.spec.cluster.name) == cluster.metadata.name.as_ref())
-        .filter_map(|restore| read(restore))
-        .filter(|known| {
-            let theirs = &known.status.cluster_uid;
-            theirs.is_none() || *theirs == cluster.metadata.uid
-        })
-        .collect();
+    let mut found = Vec::from_iter(restores.iter().filter_map(|it| read(it, cluster)));
     found.sort_by(|one, other| (one.created, &one.uid).cmp(&(other.created, &other.uid)));
     found
 }
 
-fn read(restore: &TaskStoreRestore) -> Option<InPlace> {
+fn read(restore: &TaskStoreRestore, cluster: &TaskStoreCluster) -> Option<InPlace> {
     let word = restore.spec.cluster.in_place.clone()?;
     let status = restore.status.clone().unwrap_or_default();
-    if status.phase.is_final() {
+    let is_ours = status.cluster_uid.is_none() || status.cluster_uid == cluster.metadata.uid;
+    if status.phase.is_final() || restore.metadata.deletion_timestamp.is_some() || !is_ours {
         return None;
     }
     let source = status.source.clone();

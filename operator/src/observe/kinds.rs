@@ -1,8 +1,8 @@
 //! Objects that belong to a cluster, in the form in which they are cached: without the fields that the operator never
 //! reads, and packed.
 
-use std::borrow::Cow;
 use std::marker::PhantomData;
+use std::sync::Arc;
 
 use crds::names::{BACKUP_FOLDER_VOLUME, CA_VOLUME, label};
 use crds::{TaskStoreBackup, TaskStoreCluster, TaskStoreRestore};
@@ -11,111 +11,44 @@ use k8s_openapi::api::core::v1::{
     PodStatus, Service, ServiceAccount, Volume,
 };
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::runtime::reflector::{Lookup, ObjectRef};
+use kube::Resource;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub type ClusterRef = ObjectRef<TaskStoreCluster>;
+use crate::resources::label_of;
 
 /// An object that belongs to a cluster. A change of the object wakes that cluster.
-pub trait OfCluster: Lookup<DynamicType = ()> + Clone + 'static {
-    fn cluster(&self) -> Option<ClusterRef>;
+pub trait OfCluster: Resource + Clone + Send + 'static {
+    /// Returns the name of the cluster. Owner references do not help, because retained volumes have no owner.
+    fn cluster(&self) -> Option<&str> {
+        label_of(self.meta(), label::CLUSTER)
+    }
 
     /// Removes the fields that the operator never reads. They are most of an object, and there are thousands
     /// of objects.
     fn slim(&mut self) {}
 }
 
-/// Returns the cluster that an object's label names. Owner references do not help, because retained volumes
-/// have no owner.
-fn labelled(meta: &ObjectMeta) -> Option<ClusterRef> {
-    within(meta, meta.labels.as_ref()?.get(label::CLUSTER)?)
-}
-
-fn within(meta: &ObjectMeta, cluster: &str) -> Option<ClusterRef> {
-    Some(ObjectRef::new(cluster).within(meta.namespace.as_deref()?))
-}
-
 /// An object as JSON text. This takes a third of the memory of the parsed object, and most objects are not
 /// read for days.
 #[derive(Clone)]
-pub struct Packed<K> {
-    name: Option<String>,
-    namespace: Option<String>,
-    cluster: Option<ClusterRef>,
-    text: Box<[u8]>,
-    kind: PhantomData<fn() -> K>,
-}
+pub struct Packed<K>(Arc<[u8]>, PhantomData<fn() -> K>);
 
-impl<K: OfCluster + Serialize> From<K> for Packed<K> {
+impl<K: Serialize> From<K> for Packed<K> {
     fn from(object: K) -> Self {
-        Self {
-            name: object.name().map(Cow::into_owned),
-            namespace: object.namespace().map(Cow::into_owned),
-            cluster: object.cluster(),
-            text: serde_json::to_vec(&object)
-                .expect("an object of Kubernetes is always valid JSON")
-                .into(),
-            kind: PhantomData,
-        }
+        let text =
+            serde_json::to_vec(&object).expect("an object of Kubernetes is always valid JSON");
+        Self(text.into(), PhantomData)
     }
 }
 
 impl<K: DeserializeOwned> Packed<K> {
     pub fn unpack(&self) -> K {
-        serde_json::from_slice(&self.text).expect("it was written from such an object")
-    }
-}
-
-impl<K: OfCluster> OfCluster for Packed<K> {
-    fn cluster(&self) -> Option<ClusterRef> {
-        self.cluster.clone()
-    }
-}
-
-impl<K: OfCluster> Lookup for Packed<K> {
-    type DynamicType = ();
-
-    fn kind(_: &()) -> Cow<'_, str> {
-        K::kind(&())
-    }
-
-    fn group(_: &()) -> Cow<'_, str> {
-        K::group(&())
-    }
-
-    fn version(_: &()) -> Cow<'_, str> {
-        K::version(&())
-    }
-
-    fn plural(_: &()) -> Cow<'_, str> {
-        K::plural(&())
-    }
-
-    fn name(&self) -> Option<Cow<'_, str>> {
-        self.name.as_deref().map(Cow::Borrowed)
-    }
-
-    fn namespace(&self) -> Option<Cow<'_, str>> {
-        self.namespace.as_deref().map(Cow::Borrowed)
-    }
-
-    /// Returns none, like `uid`, because nothing reads these from the cache.
-    fn resource_version(&self) -> Option<Cow<'_, str>> {
-        None
-    }
-
-    fn uid(&self) -> Option<Cow<'_, str>> {
-        None
+        serde_json::from_slice(&self.0).expect("it was written from such an object")
     }
 }
 
 impl OfCluster for Pod {
-    fn cluster(&self) -> Option<ClusterRef> {
-        labelled(&self.metadata)
-    }
-
     fn slim(&mut self) {
         self.status.iter_mut().for_each(slim_status);
         let Some(spec) = self.spec.take() else { return };
@@ -144,10 +77,9 @@ impl OfCluster for Pod {
 
 fn slim_status(status: &mut PodStatus) {
     let is_read = |known: &PodCondition| ["Ready", "PodScheduled"].contains(&known.type_.as_str());
-    status
-        .conditions
-        .iter_mut()
-        .for_each(|all| all.retain(is_read));
+    if let Some(conditions) = &mut status.conditions {
+        conditions.retain(is_read);
+    }
     let init = status.init_container_statuses.iter_mut().flatten();
     for known in init.chain(status.container_statuses.iter_mut().flatten()) {
         *known = ContainerStatus {
@@ -160,37 +92,29 @@ fn slim_status(status: &mut PodStatus) {
     }
 }
 
-macro_rules! of_cluster_by_label {
-    ($($kind:ty)*) => {
-        $(impl OfCluster for $kind {
-            fn cluster(&self) -> Option<ClusterRef> {
-                labelled(&self.metadata)
-            }
-        })*
-    };
-}
-
-of_cluster_by_label! {
-    PersistentVolumeClaim Service ServiceAccount ConfigMap PodDisruptionBudget
-}
+impl OfCluster for PersistentVolumeClaim {}
+impl OfCluster for Service {}
+impl OfCluster for ServiceAccount {}
+impl OfCluster for ConfigMap {}
+impl OfCluster for PodDisruptionBudget {}
 
 impl OfCluster for TaskStoreCluster {
-    fn cluster(&self) -> Option<ClusterRef> {
-        Some(ObjectRef::from_obj(self))
+    fn cluster(&self) -> Option<&str> {
+        self.metadata.name.as_deref()
     }
 }
 
 impl OfCluster for TaskStoreBackup {
-    fn cluster(&self) -> Option<ClusterRef> {
-        within(&self.metadata, &self.spec.cluster)
+    fn cluster(&self) -> Option<&str> {
+        Some(&self.spec.cluster)
     }
 }
 
 impl OfCluster for TaskStoreRestore {
     /// Returns the cluster that the restore fills. The cluster whose backups it reads only has to keep them,
     /// so it is not woken.
-    fn cluster(&self) -> Option<ClusterRef> {
-        within(&self.metadata, &self.spec.cluster.name)
+    fn cluster(&self) -> Option<&str> {
+        Some(&self.spec.cluster.name)
     }
 }
 

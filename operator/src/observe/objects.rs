@@ -11,14 +11,14 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use kube::Resource;
+use kube::{Resource, ResourceExt};
 use serde::Serialize;
 use serde_json::json;
 
 use super::app::{app, is_beside, is_member_ready, status_of, waits_for};
 use crate::authorities::fingerprints;
-use crate::resources;
 use crate::resources::secret::{CA_CERTIFICATE, is_published_for};
+use crate::resources::{self, annotation_of as annotation, label_of as label};
 use crate::world::{
     Access, Budget, Drift, Life, Object, Owner, Pod, PodPhase, Restore, RestoreOrder, Start,
     Trouble, Volume, VolumeState, key, uid,
@@ -46,19 +46,11 @@ pub(super) fn life(meta: &ObjectMeta) -> Life {
     }
 }
 
-fn label<'a>(meta: &'a ObjectMeta, key: &str) -> Option<&'a str> {
-    meta.labels.as_ref()?.get(key).map(String::as_str)
-}
-
-fn annotation<'a>(meta: &'a ObjectMeta, key: &str) -> Option<&'a String> {
-    meta.annotations.as_ref()?.get(key)
-}
-
 /// Whether the claim was taken to begin a store with. A copy of the claim has the annotation too, but another
 /// UID.
 pub fn is_taken(meta: &ObjectMeta) -> bool {
     let taken = annotation(meta, annotation::TAKEN);
-    taken.is_some() && taken == meta.uid.as_ref()
+    taken.is_some() && taken == meta.uid.as_deref()
 }
 
 fn member(meta: &ObjectMeta) -> Option<MemberId> {
@@ -132,7 +124,7 @@ pub fn volume(claim: &core::PersistentVolumeClaim, cluster_uid: &str) -> Option<
         is_taken: is_taken(meta),
         owner: owner(meta, cluster_uid),
         life: life(meta),
-        asked: annotation(meta, annotation::STORAGE).cloned(),
+        asked: annotation(meta, annotation::STORAGE).map(str::to_owned),
         requested_bytes: bytes(resources.and_then(|known| known.requests.as_ref())).unwrap_or(0),
         capacity_bytes: bytes(status.and_then(|known| known.capacity.as_ref())),
     })
@@ -144,7 +136,7 @@ pub fn pod(pod: &core::Pod, cluster_uid: &str) -> Option<Pod> {
     let status = pod.status.clone().unwrap_or_default();
     let container = resources::pod::member_container(spec)?;
     let arguments = container.args.as_deref().unwrap_or_default();
-    let noted = |key: &str| annotation(meta, key).cloned();
+    let noted = |key: &str| annotation(meta, key).map(str::to_owned);
     let known = status_of(&status, MEMBER_CONTAINER);
     let is_beside = is_beside(spec);
     let state = known.and_then(|known| known.state.as_ref());
@@ -224,8 +216,7 @@ fn start(arguments: &[String]) -> Start {
 /// Reads the state of the TaskStoreRestore that a cluster names. Another TaskStoreRestore of the same name
 /// counts as missing, unless it has recorded that it continues with this cluster.
 pub fn restore(found: Option<&TaskStoreRestore>, cluster: &TaskStoreCluster) -> Restore {
-    let labels = cluster.metadata.labels.as_ref();
-    let maker = labels.and_then(|labels| labels.get(label::RESTORE_UID));
+    let maker = cluster.labels().get(label::RESTORE_UID);
     let uid = cluster.metadata.uid.as_ref();
     let is_maker = |found: &&TaskStoreRestore| {
         let status = found.status.as_ref();
@@ -278,7 +269,7 @@ pub fn budget(
     let spec = budget.spec.as_ref();
     let min_available = match spec.and_then(|spec| spec.min_available.as_ref()) {
         Some(IntOrString::Int(count)) => u32::try_from(*count).unwrap_or(0),
-        // Only a user can have written a percentage. The comparison below reports it as drift.
+        // A percentage comes from a user. The comparison below reports it as drift.
         _ => 0,
     };
     let wanted = resources::disruption_budget::build(cluster, min_available, is_any_fenced);

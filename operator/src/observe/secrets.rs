@@ -2,14 +2,14 @@
 
 use crds::TaskStoreCluster;
 use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, Client};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
 use taskstore_api::tls::client_config;
 
 use crate::certificates;
+use crate::clients::objects::Namespace;
 use crate::resources::secret::{CA_CERTIFICATE, CLIENT_CERTIFICATE, CLIENT_KEY};
-use crate::world::{ClientSecret, Credentials, namespace};
+use crate::world::{ClientSecret, Credentials};
 
 /// Members take no shorter token.
 const TOKEN_CHARS_MIN: usize = 32;
@@ -19,34 +19,25 @@ type Check = fn(&Secret) -> Result<(), String>;
 
 /// Reads and checks these Secrets. A good one is read again only if `is_due`, because the user may have deleted it since.
 pub async fn look(
-    client: &Client,
+    namespace: Namespace<'_>,
     cluster: &TaskStoreCluster,
     known: &mut Credentials,
     is_due: bool,
 ) -> Result<(), kube::Error> {
-    let secrets: Api<Secret> = Api::namespaced(client.clone(), namespace(cluster));
     let (tls, access) = (&cluster.spec.tls, cluster.spec.access.as_ref());
-    let certificate: Check = client_certificate;
-    let named_tokens = access.and_then(|access| access.tokens_secret_name.as_ref());
+    let (port, ca) = (tls.secret_name.as_ref(), tls.client_ca_secret_name.as_ref());
+    let callers = access.and_then(|access| access.tokens_secret_name.as_ref());
     for (known, named, check) in [
-        (
-            &mut known.client_secret,
-            tls.secret_name.as_ref(),
-            certificate,
-        ),
-        (
-            &mut known.clients_ca,
-            tls.client_ca_secret_name.as_ref(),
-            clients_ca,
-        ),
-        (&mut known.tokens, named_tokens, tokens),
+        (&mut known.client_secret, port, client_certificate as Check),
+        (&mut known.clients_ca, ca, clients_ca),
+        (&mut known.tokens, callers, tokens),
     ] {
         let Some(name) = named else {
             *known = None;
             continue;
         };
         if is_due || *known != Some((name.clone(), ClientSecret::Good)) {
-            let found = secrets.get_opt(name).await?;
+            let found = namespace.api().get_opt(name).await?;
             let state = match found.as_ref().map(check) {
                 None => ClientSecret::Missing,
                 Some(Ok(())) => ClientSecret::Good,
@@ -79,17 +70,13 @@ pub fn clients_ca(found: &Secret) -> Result<(), String> {
 
 /// Checks a Secret with the tokens of callers.
 pub fn tokens(found: &Secret) -> Result<(), String> {
-    let mut tokens = found.data.iter().flatten();
-    let short = tokens.find(|(_, token)| {
-        let token = String::from_utf8_lossy(&token.0);
-        token.trim().chars().count() < TOKEN_CHARS_MIN
-    });
-    match short {
-        Some((name, _)) => Err(format!(
-            "the token {name} has less than {TOKEN_CHARS_MIN} characters"
-        )),
-        None => Ok(()),
+    for (name, token) in found.data.iter().flatten() {
+        if String::from_utf8_lossy(&token.0).trim().chars().count() < TOKEN_CHARS_MIN {
+            let words = format!("the token {name} has less than {TOKEN_CHARS_MIN} characters");
+            return Err(words);
+        }
     }
+    Ok(())
 }
 
 fn entry<'a>(found: &'a Secret, key: &str) -> Result<&'a [u8], String> {

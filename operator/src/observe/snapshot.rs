@@ -1,34 +1,32 @@
 //! Builds `Observed` for one cluster from the watch caches.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use crds::MemberId;
 use crds::cluster::{AccessMode, Spread};
+use crds::job::Job;
 use crds::names;
-use crds::status::OperationKind;
 use crds::{TaskStoreBackup, TaskStoreCluster, TaskStoreRestore};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-use kube::{Api, Client, ResourceExt};
+use kube::{Client, ResourceExt};
 
 use super::cache::Cache;
 use super::drill::drill;
 use super::in_place::in_place;
-use super::kinds::{ClusterRef, Packed};
+use super::kinds::Packed;
 use super::nodes::Nodes;
 use super::{objects, secrets};
-use crate::clients::objects::listed;
+use crate::clients::objects::Namespace;
 use crate::resources;
 use crate::world::{
-    Backups, Credentials, Member, Observed, Pod, PodPhase, Reading, Restore, cluster_name,
-    identity, namespace, uid,
+    Backups, Observed, Pod, PodPhase, Reading, Restore, cluster_name, identity, job, key, uid,
 };
 
 /// The watch caches of one namespace, or of all.
 #[derive(Clone, Default)]
 pub struct Caches {
-    pub clusters: Cache<TaskStoreCluster>,
     pub pods: Cache<Packed<core::Pod>>,
     pub claims: Cache<Packed<core::PersistentVolumeClaim>>,
     pub services: Cache<Packed<core::Service>>,
@@ -36,35 +34,32 @@ pub struct Caches {
     /// Nothing waits for this cache, because the operator may not be allowed to watch ConfigMaps.
     pub config_maps: Cache<Packed<core::ConfigMap>>,
     pub budgets: Cache<Packed<PodDisruptionBudget>>,
-    pub backups: Cache<TaskStoreBackup>,
-    pub restores: Cache<TaskStoreRestore>,
+    pub backups: Cache<Arc<TaskStoreBackup>>,
+    pub restores: Cache<Arc<TaskStoreRestore>>,
     /// Restores in the other watched namespaces, if each namespace has its own watches. Any of them may read
     /// the backups of this one.
-    pub restores_elsewhere: Vec<Cache<TaskStoreRestore>>,
-    /// Empty where the operator may not watch nodes.
+    pub restores_elsewhere: Vec<Cache<Arc<TaskStoreRestore>>>,
+    /// This cache stays empty where the operator may not watch nodes.
     pub nodes: Nodes,
 }
 
 /// Builds the view of one cluster from the caches, with three exceptions that ask the API server. The first
 /// is a cluster without a recorded identity: an incomplete cache must not make an existing cluster look like
 /// a new one. The others are a user's Secret that a pod may be waiting for, and the TaskStoreRestore that a
-/// new cluster begins with.
+/// new cluster begins with. `known` has what is not in Kubernetes, and what this process remembers instead.
 pub async fn observe(
     client: &Client,
     caches: &Caches,
     cluster: &TaskStoreCluster,
-    members: BTreeMap<MemberId, Member>,
-    mut credentials: Credentials,
-    default_image: &str,
+    mut known: Observed,
 ) -> Result<Observed, kube::Error> {
     let (name, uid, identity) = (cluster_name(cluster), uid(cluster), identity(cluster));
-    let own = ClusterRef::from_obj(cluster);
+    let (own, namespace) = (key(cluster), Namespace::of(client, cluster));
     let (claims, pods) = match identity {
         Some(_) => (caches.claims.read_all(&own), caches.pods.read_all(&own)),
-        None => tokio::try_join!(listed(client, cluster), listed(client, cluster))?,
+        None => tokio::try_join!(namespace.listed(name), namespace.listed(name))?,
     };
-    let volumes = claims.iter();
-    let volumes = volumes.filter_map(|claim| objects::volume(claim, uid));
+    let volumes = claims.iter().filter_map(|it| objects::volume(it, uid));
     let drill_name = names::drill(name);
     let mut drills = pods.iter().filter(|pod| pod.name_any() == drill_name);
     let drill = drills.find_map(|pod| drill(pod, uid));
@@ -75,11 +70,11 @@ pub async fn observe(
         found.map_or_else(Vec::new, |found| objects::published(&found, cluster))
     });
     let seen = Reading::of(cluster, pods.values(), published.as_ref(), Timestamp::now());
+    let credentials = &mut known.credentials;
     let read = credentials.read.as_ref();
     credentials.is_stale = read.is_none_or(|read| read.is_outdated(&seen));
-    let is_any_pending = pods.values().any(|pod| pod.phase == PodPhase::Pending);
-    let is_due = credentials.is_stale || is_any_pending;
-    secrets::look(client, cluster, &mut credentials, is_due).await?;
+    let is_due = credentials.is_stale || pods.values().any(|pod| pod.phase == PodPhase::Pending);
+    secrets::look(namespace, cluster, credentials, is_due).await?;
     let nodes = pods.values().filter_map(|pod| pod.node.as_deref());
     let nodes: Vec<&str> = nodes.collect();
     let leaving = nodes.iter().filter(|node| caches.nodes.is_leaving(node));
@@ -91,49 +86,37 @@ pub async fn observe(
     let free_node = caches.nodes.free(&nodes, common);
     let elsewhere = caches.restores_elsewhere.iter();
     let all_restores = elsewhere.chain([&caches.restores]);
-    let all_restores: Vec<_> = all_restores.flat_map(|cache| cache.store.state()).collect();
+    let all_restores: Vec<_> = all_restores.flat_map(|cache| cache.all()).collect();
     let mut backups = Backups::of(cluster, &caches.backups.of(&own), &all_restores);
     // Restores in a namespace that cannot be watched are unknown, and may read any backup. So this cluster's
     // backups are not deleted until the namespace can be watched. Nothing else waits for that.
     backups.is_any_in_use |= !caches.restores_elsewhere.iter().all(Cache::is_filled);
-    let restores = caches
-        .restores
-        .store
-        .state_filter(|restore| restore.metadata.namespace.as_deref() == Some(namespace(cluster)));
     let service = |wanted: core::Service| {
         let found = caches.services.read(&own, &wanted.name_any())?;
         Some(objects::service(&found, &wanted, cluster))
     };
     let wanted = resources::service_account(cluster);
     let account = caches.accounts.read(&own, &wanted.name_any());
-    let mut observed = Observed {
+    let budget = caches.budgets.read(&own, &names::disruption_budget(name));
+    Ok(Observed {
         cluster_id: identity.map(|identity| identity.cluster_id.clone()),
-        volumes: volumes
-            .map(|volume| (volume.name.clone(), volume))
-            .collect(),
+        volumes: volumes.map(|it| (it.name.clone(), it)).collect(),
         pods,
         client_service: service(resources::service::clients(cluster)),
         peer_service: service(resources::service::peers(cluster)),
         account: account.map(|it| objects::object(&it, &wanted, cluster)),
         published,
-        credentials,
-        members,
+        budget: budget.map(|it| objects::budget(&it, cluster, known.is_any_fenced())),
         leaving_nodes,
         old_nodes,
         has_zones,
         free_node,
         backups,
-        restore: restore(client, cluster).await?,
-        in_place: in_place(cluster, &restores),
+        restore: restore(namespace, cluster).await?,
+        in_place: in_place(cluster, &caches.restores.of(&own)),
         drill,
-        default_image: default_image.to_owned(),
-        // The rest is not in Kubernetes: this process remembers it.
-        ..Observed::default()
-    };
-    let is_any_fenced = observed.is_any_fenced();
-    let budget = caches.budgets.read(&own, &names::disruption_budget(name));
-    observed.budget = budget.map(|it| objects::budget(&it, cluster, is_any_fenced));
-    Ok(observed)
+        ..known
+    })
 }
 
 /// Returns those of the nodes that run a Kubernetes older than 1.32, if the spec has something that needs it. Before
@@ -148,12 +131,9 @@ async fn old_nodes(
     let mut old = BTreeSet::new();
     if spec.template.is_some() || spec.storage.access_mode == AccessMode::ReadWriteOncePod {
         for node in used {
-            let minor = nodes.minor(node, client).await;
-            old.extend(
-                minor
-                    .filter(|minor| *minor < 32)
-                    .map(|_| (*node).to_owned()),
-            );
+            if nodes.minor(node, client).await.is_some_and(|it| it < 32) {
+                old.insert((*node).to_owned());
+            }
         }
     }
     old
@@ -162,17 +142,13 @@ async fn old_nodes(
 /// Reads the TaskStoreRestore that the cluster begins with. Returns none for other clusters, and after the
 /// restore.
 async fn restore(
-    client: &Client,
+    namespace: Namespace<'_>,
     cluster: &TaskStoreCluster,
-) -> Result<Option<Restore>, kube::Error> {
-    let status = cluster.status.as_ref();
-    let operation = status.and_then(|status| status.operation.as_ref());
-    let has_begun = status.is_some_and(|status| status.identity.is_some())
-        && operation.is_none_or(|operation| operation.kind != OperationKind::Restore);
+) -> kube::Result<Option<Restore>> {
+    let has_begun = identity(cluster).is_some() && !matches!(job(cluster), Some(Job::Restore(_)));
     let Some(name) = cluster.spec.restored_by.as_ref().filter(|_| !has_begun) else {
         return Ok(None);
     };
-    let restores: Api<TaskStoreRestore> = Api::namespaced(client.clone(), namespace(cluster));
-    let found = restores.get_opt(name).await?;
+    let found = namespace.api().get_opt(name).await?;
     Ok(Some(objects::restore(found.as_ref(), cluster)))
 }

@@ -5,6 +5,7 @@
 //! them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use crds::MemberId;
@@ -13,36 +14,34 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 use kube::api::ListParams;
-use kube::runtime::reflector;
 
 use super::Place;
 use super::reach::Reach;
-use crate::clients::objects::{Namespaced, listed};
+use crate::clients::objects::{Namespace, Namespaced};
 use crate::clients::streams;
 use crate::observe::objects::owner;
-use crate::observe::{Cache, Caches, Nodes, OfCluster, Packed, observe};
+use crate::observe::{Cache, Caches, OfCluster, Packed, observe};
 use crate::resources::secret::{self, Leaf, entry};
 use crate::world::{
-    Credentials, Link, Member, Observed, PodPhase, Report, VolumeState, identity, uid,
+    Credentials, Link, Member, Observed, PodPhase, Report, VolumeState, identity, recorded, uid,
 };
 
 pub async fn look(place: &Place) -> Result<Observed> {
     let cluster = &place.cluster;
     let caches = caches(place).await?;
-    let template = cluster.status.as_ref().and_then(|it| it.template.as_ref());
-    let image = template.map_or("", |known| &known.image);
-    let seen = async |members, credentials| {
-        let client = &place.client;
-        let seen = observe(client, &caches, cluster, members, credentials, image).await;
+    let seen = async |known| {
+        let seen = observe(&place.client, &caches, cluster, known).await;
         seen.context("look at the cluster's objects")
     };
-    let objects = seen(BTreeMap::new(), Credentials::default()).await?;
-    let credentials = credentials(place, &objects).await?;
-    let members = match identity(cluster) {
-        Some(_) => members(place, &objects).await?,
-        None => BTreeMap::new(),
-    };
-    let mut observed = seen(members, credentials).await?;
+    let mut known = seen(Observed::default()).await?;
+    known.credentials = credentials(place, &known).await?;
+    if identity(cluster).is_some() {
+        known.members = members(place, &known).await?;
+    }
+    if let Some(template) = &recorded(cluster).template {
+        known.default_image.clone_from(&template.image);
+    }
+    let mut observed = seen(known).await?;
     // The Secrets were read just now.
     observed.credentials.is_stale = false;
     Ok(observed)
@@ -51,28 +50,25 @@ pub async fn look(place: &Place) -> Result<Observed> {
 /// Lists each kind once, as a watch does when it begins.
 async fn caches(place: &Place) -> Result<Caches> {
     Ok(Caches {
-        clusters: Cache::filled(vec![place.cluster.clone()]),
         pods: ours(place).await?,
         claims: ours(place).await?,
         services: ours(place).await?,
         accounts: ours(place).await?,
-        // The caller needs no right to list them: an operator sees for itself what they lack.
-        config_maps: Cache::over(reflector::store().0),
         budgets: ours(place).await?,
         backups: all(place).await?,
         restores: all(place).await?,
-        restores_elsewhere: Vec::new(),
-        // The caller may have no right to read nodes.
-        nodes: Nodes::default(),
+        // The caller needs no right to list ConfigMaps and nodes.
+        ..Caches::default()
     })
 }
 
 async fn ours<K: Namespaced + OfCluster>(place: &Place) -> Result<Cache<Packed<K>>> {
-    let found = listed::<K>(&place.client, &place.cluster).await;
+    let namespace = Namespace::of(&place.client, &place.cluster);
+    let found = namespace.listed::<K>(place.name()).await;
     Ok(Cache::filled(found.with_context(listing::<K>)?))
 }
 
-async fn all<K: Namespaced + OfCluster>(place: &Place) -> Result<Cache<K>> {
+async fn all<K: Namespaced + OfCluster>(place: &Place) -> Result<Cache<Arc<K>>> {
     let found = place.api::<K>().list(&ListParams::default()).await;
     Ok(Cache::filled(found.with_context(listing::<K>)?))
 }

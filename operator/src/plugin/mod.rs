@@ -23,9 +23,9 @@ pub mod switchover;
 
 use anyhow::{Context as _, Result};
 use crds::TaskStoreCluster;
-use k8s_openapi::NamespaceResourceScope;
-use kube::{Api, Client, Resource};
+use kube::{Api, Client};
 
+use crate::clients::objects::Namespaced;
 use crate::world::{cluster_name, namespace};
 
 /// The queried cluster, as it was when the command started.
@@ -58,30 +58,18 @@ impl Place {
     }
 
     /// Returns an API client for objects in the cluster's namespace.
-    pub fn api<K>(&self) -> Api<K>
-    where
-        K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
-    {
+    pub fn api<K: Namespaced>(&self) -> Api<K> {
         Api::namespaced(self.client.clone(), self.namespace())
     }
 }
 
 /// Formats rows as a table. Each column is as wide as its widest cell.
-fn table(rows: &[Vec<String>]) -> String {
-    let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
-    let width = |column: usize| {
-        let cells = rows.iter().filter_map(|row| row.get(column));
-        cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
+fn table<const N: usize>(header: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
+    let rows = Vec::from_iter([header.map(str::to_owned)].into_iter().chain(rows));
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
+    let line = |row: &[String; N]| {
+        let cells = (0..N).map(|at| format!("{:<1$}  ", row[at], width(at).unwrap_or(0)));
+        format!("{}\n", String::from_iter(cells).trim_end())
     };
-    let widths: Vec<usize> = (0..columns).map(width).collect();
-    let mut text = String::new();
-    for row in rows {
-        let mut line = String::new();
-        for (cell, width) in row.iter().zip(&widths) {
-            line.push_str(&format!("{cell:<width$}  "));
-        }
-        text.push_str(line.trim_end());
-        text.push('\n');
-    }
-    text
+    rows.iter().map(line).collect()
 }

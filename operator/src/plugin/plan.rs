@@ -4,22 +4,20 @@
 use std::collections::BTreeSet;
 
 use anyhow::Result;
-use crds::conditions::get;
+use crds::conditions::message;
 use crds::status::Operation;
 use crds::validate::obstacles;
-use crds::{ConditionType, Reason, TaskStoreCluster};
+use crds::{ConditionType, Reason, TaskStoreCluster, Violation};
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
 use super::Place;
 use super::look::look;
 use crate::jobs::{Plan, plan};
-use crate::world::{clock, list};
+use crate::world::{clock, list, recorded, short};
 
 pub async fn run(place: &Place) -> Result<String> {
-    let broken = obstacles(&place.cluster).into_iter();
-    let broken = broken.map(|one| format!("{}: {}", one.field, one.message));
-    let mut refused: Vec<String> = broken.collect();
+    let mut refused = Vec::from_iter(obstacles(&place.cluster).iter().map(Violation::to_string));
     if refused.is_empty() {
         refused.extend(template_refused(&place.cluster).map(str::to_owned));
     }
@@ -37,11 +35,9 @@ const UNTIL_CORRECTED: &str =
 /// Returns why the operator refuses the pod of this spec, if it does. Only the operator does the dry run that
 /// finds this out, so its condition is quoted.
 fn template_refused(cluster: &TaskStoreCluster) -> Option<&str> {
-    let status = cluster.status.as_ref()?;
-    let said = get(&status.conditions, ConditionType::Progressing)?;
-    let is_about_this = said.reason == Reason::InvalidSpec.as_str()
-        && status.observed_generation == cluster.metadata.generation;
-    is_about_this.then_some(said.message.as_str())
+    let (status, kind) = (recorded(cluster), ConditionType::Progressing);
+    let said = message(&status.conditions, kind, Reason::InvalidSpec);
+    said.filter(|_| status.observed_generation == cluster.metadata.generation)
 }
 
 /// Formats a plan for people.
@@ -88,7 +84,7 @@ pub fn words(cluster: &TaskStoreCluster, plan: &Plan) -> String {
 
 /// Returns one line for each recorded field that changes.
 fn news(cluster: &TaskStoreCluster, plan: &Plan) -> Vec<String> {
-    let before = json!(cluster.status.clone().unwrap_or_default());
+    let before = json!(recorded(cluster));
     let after = json!(plan.progress);
     let fields = [&before, &after].into_iter().filter_map(Value::as_object);
     let fields: BTreeSet<&String> = fields.flat_map(Map::keys).collect();
@@ -103,14 +99,10 @@ fn news(cluster: &TaskStoreCluster, plan: &Plan) -> Vec<String> {
 
 /// Formats an operation, like `ScaleOut, step CatchUp, m4,m5, since …`.
 pub fn operation(operation: &Operation) -> String {
-    let mut text = format!("{:?}, step {:?}", operation.kind, operation.step);
-    if !operation.members.is_empty() {
-        text.push_str(&format!(", {}", list(&operation.members)));
-    }
-    if let Some(replaced) = &operation.replaces {
-        text.push_str(&format!(", replaces {}", list([replaced])));
-    }
-    let since = clock(operation.started_at.0);
-    text.push_str(&format!(", since {since}"));
-    text
+    let job = operation.job.fields();
+    let mut parts = vec![format!("{:?}, step {:?}", job.kind, job.step)];
+    parts.extend(Some(list(&job.members)).filter(|members| !members.is_empty()));
+    parts.extend(job.replaces.map(|old| format!("replaces {}", short(old))));
+    parts.push(format!("since {}", clock(operation.started_at.0)));
+    parts.join(", ")
 }

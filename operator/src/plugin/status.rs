@@ -1,14 +1,14 @@
 //! Implements `kubectl taskstore status`: shows the object's status, and how far each member is behind if the
 //! members can be asked.
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use crds::status::{MemberStatus, TaskStoreClusterStatus};
 use crds::{MemberId, TaskStoreCluster};
 use taskstore_api::v1;
 
 use super::reach::{Reach, leader};
 use super::{Place, plan, table};
-use crate::world::{clock, short};
+use crate::world::{clock, recorded, short};
 
 pub async fn run(place: &Place) -> Result<String> {
     let live = live(place).await;
@@ -19,10 +19,8 @@ pub async fn run(place: &Place) -> Result<String> {
 /// behind.
 async fn live(place: &Place) -> Result<(MemberId, v1::RaftStatus)> {
     let reach = Reach::open(place).await?;
-    let status = place.cluster.status.as_ref().context("no status yet")?;
-    let told = reach
-        .ask(status.members.iter().map(|member| member.id))
-        .await;
+    let members = recorded(&place.cluster).members.iter();
+    let told = reach.ask(members.map(|member| member.id)).await;
     if let Some((member, raft)) = leader(&told) {
         return Ok((member, raft.clone()));
     }
@@ -39,8 +37,7 @@ pub fn words(
     name: &str,
     live: &Result<(MemberId, v1::RaftStatus)>,
 ) -> String {
-    let nothing = TaskStoreClusterStatus::default();
-    let status = cluster.status.as_ref().unwrap_or(&nothing);
+    let status = recorded(cluster);
     let mut text = format!(
         "{name}: {} of {} voters Ready, {} wanted\n",
         status.ready_replicas, status.replicas, cluster.spec.replicas
@@ -70,30 +67,23 @@ pub fn words(
         None => "\nNo operation is in flight.\n".to_owned(),
     });
     text.push('\n');
-    let header = ["CONDITION", "STATUS", "REASON", "MESSAGE"];
-    let mut rows = vec![header.map(str::to_owned).to_vec()];
-    rows.extend(status.conditions.iter().map(|known| {
-        let cells = [&known.type_, &known.status, &known.reason, &known.message];
-        cells.map(String::clone).to_vec()
-    }));
-    text.push_str(&table(&rows));
-    text
+    let conditions = status.conditions.iter().cloned();
+    let rows = conditions.map(|it| [it.type_, it.status, it.reason, it.message]);
+    text + &table(["CONDITION", "STATUS", "REASON", "MESSAGE"], rows)
 }
 
 fn members(status: &TaskStoreClusterStatus, live: Option<&(MemberId, v1::RaftStatus)>) -> String {
     let header = [
         "MEMBER", "POD", "ROLE", "HEALTH", "SINCE", "NODE", "ZONE", "VERSION", "BEHIND",
     ];
-    let mut rows = vec![header.map(str::to_owned).to_vec()];
-    rows.extend(status.members.iter().map(|member| {
+    let rows = status.members.iter().map(|member| {
         let or_none = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
-        let since = member.since.as_ref();
-        let since = since.map(|since| clock(since.0));
+        let since = member.since.as_ref().map(|since| clock(since.0));
         let role = match status.leader.as_ref() == Some(&member.pod) {
             true => format!("{:?}, leads", member.role),
             false => format!("{:?}", member.role),
         };
-        vec![
+        [
             short(member.id),
             member.pod.clone(),
             role,
@@ -104,8 +94,8 @@ fn members(status: &TaskStoreClusterStatus, live: Option<&(MemberId, v1::RaftSta
             or_none(&member.version),
             behind(member, live),
         ]
-    }));
-    table(&rows)
+    });
+    table(header, rows)
 }
 
 /// Returns how many log entries a member is behind. The leader rounds the number up to a power of two.

@@ -7,10 +7,13 @@ use std::collections::BTreeMap;
 use crds::cluster::SecretName;
 use crds::destination::{Destination, VOLUME_DIR};
 use crds::names::{BACKUP_FOLDER_VOLUME, BACKUP_KEYS_VOLUME, BACKUP_VOLUME, label};
-use k8s_openapi::api::core::v1::{PodSpec, SecretVolumeSource, Volume};
+use k8s_openapi::api::core::v1::PodSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
+use serde_json::json;
+
 use super::mounts::{SECRET_MODE, claimed, mount};
+use super::{label_of, manifest};
 use crate::world::Access;
 
 const CREDENTIALS_DIR: &str = "/credentials";
@@ -41,9 +44,8 @@ impl Access {
         };
         let secret = |name: &str| of(name)?.secret.as_ref()?.secret_name.clone();
         let claim = of(BACKUP_FOLDER_VOLUME).and_then(|it| it.persistent_volume_claim.as_ref());
-        let labels = metadata.labels.as_ref();
         Access {
-            azure_identity: labels.is_some_and(|labels| labels.contains_key(AZURE_IDENTITY)),
+            azure_identity: label_of(metadata, AZURE_IDENTITY).is_some(),
             credentials: secret(BACKUP_VOLUME),
             encryption_keys: secret(BACKUP_KEYS_VOLUME),
             volume_claim: claim.map(|claim| claim.claim_name.clone()),
@@ -53,12 +55,9 @@ impl Access {
     /// Whether a pod with this access needs no other access for `wanted`. It may have Azure's identity in
     /// addition, because the app beside a member can ask for that as well.
     pub fn suffices(&self, wanted: &Access) -> bool {
-        let azure_identity = self.azure_identity && wanted.azure_identity;
-        *wanted
-            == Access {
-                azure_identity,
-                ..self.clone()
-            }
+        let mut needed = self.clone();
+        needed.azure_identity &= wanted.azure_identity;
+        needed == *wanted
     }
 
     /// Returns the labels that the pod needs.
@@ -72,35 +71,24 @@ impl Access {
     /// The pod waits for the volume but not for the Secrets: a member that runs can report which Secret is
     /// missing, and a pod that waits cannot.
     pub fn mount(self, spec: &mut PodSpec) {
-        let secret = |name: &str, secret: String| Volume {
-            name: name.into(),
-            secret: Some(SecretVolumeSource {
-                secret_name: Some(secret),
-                default_mode: Some(SECRET_MODE),
-                optional: Some(true),
-                ..Default::default()
-            }),
-            ..Default::default()
-        };
-        let credentials = self.credentials.map(|it| secret(BACKUP_VOLUME, it));
-        let keys = self.encryption_keys;
-        let keys = keys.map(|it| secret(BACKUP_KEYS_VOLUME, it));
-        let folder = self.volume_claim;
-        let folder = folder.map(|it| claimed(BACKUP_FOLDER_VOLUME, it));
         if let Some(container) = spec.containers.first_mut()
-            && (credentials.is_some() || keys.is_some())
+            && (self.credentials.is_some() || self.encryption_keys.is_some())
         {
             let arguments = container.args.get_or_insert_default();
             arguments.push(format!("--backup-credentials-dir={CREDENTIALS_DIR}"));
         }
-        for (volume, dir) in [
-            (credentials, format!("{CREDENTIALS_DIR}/{CREDENTIALS}")),
-            (keys, format!("{CREDENTIALS_DIR}/{ENCRYPTION_KEYS}")),
-            (folder, VOLUME_DIR.to_owned()),
+        for (secret, name, folder) in [
+            (self.credentials, BACKUP_VOLUME, CREDENTIALS),
+            (self.encryption_keys, BACKUP_KEYS_VOLUME, ENCRYPTION_KEYS),
         ] {
-            if let Some(volume) = volume {
-                mount(spec, volume, &dir);
-            }
+            let Some(secret) = secret else { continue };
+            let secret =
+                json!({"secretName": secret, "defaultMode": SECRET_MODE, "optional": true});
+            let volume = manifest(json!({"name": name, "secret": secret}));
+            mount(spec, volume, &format!("{CREDENTIALS_DIR}/{folder}"));
+        }
+        if let Some(claim) = &self.volume_claim {
+            mount(spec, claimed(BACKUP_FOLDER_VOLUME, claim), VOLUME_DIR);
         }
     }
 }

@@ -5,12 +5,13 @@ use crds::TaskStoreCluster;
 use crds::destination::{Destination, Lineage};
 use crds::names::{self, annotation, label};
 use crds::restore::RestoreUpto;
-use k8s_openapi::api::core::v1::{Container, EmptyDirVolumeSource, Pod, PodSpec, Volume};
+use k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde_json::json;
 
 use super::mounts::mount;
 use super::template::template;
-use super::{add_metadata, labels, metadata, restore, texts};
+use super::{add_metadata, labels, manifest, metadata, restore, texts};
 use crate::world::{Access, cluster_name};
 
 pub const CONTAINER: &str = "drill";
@@ -74,15 +75,8 @@ fn alone(cluster: &TaskStoreCluster, image: &str, arguments: Vec<String>) -> Pod
         containers: containers.collect(),
         ..template
     };
-    let scratch = Volume {
-        name: SCRATCH.into(),
-        empty_dir: Some(EmptyDirVolumeSource {
-            size_limit: Some(cluster.spec.storage.size.clone()),
-            ..Default::default()
-        }),
-        ..Default::default()
-    };
-    mount(&mut spec, scratch, SCRATCH_DIR);
+    let scratch = json!({"name": SCRATCH, "emptyDir": {"sizeLimit": cluster.spec.storage.size}});
+    mount(&mut spec, manifest(scratch), SCRATCH_DIR);
     spec
 }
 
@@ -91,7 +85,6 @@ mod tests {
     use super::*;
     use crate::fixtures;
     use crate::resources::member_selector;
-    use serde_json::json;
 
     #[test]
     fn a_drill_is_no_member_and_has_their_rights() {

@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use crds::{TaskStoreClusterSpec, quantity};
 use serde_json::{Value, json};
 
-use crate::world::Access;
+use crate::world::{Access, digest};
 
-/// Recorded on each pod with its hash, and says how that was computed.
+/// The revision says how a hash was computed. Each pod records it beside its hash.
 pub const RENDERER_REVISION: u32 = 2;
 /// The fields of the spec that members do without, or that reach them without a new pod, as JSON pointers. A change of
 /// any other field replaces the pods.
@@ -63,8 +63,7 @@ pub fn changed(before: &TaskStoreClusterSpec, spec: &TaskStoreClusterSpec) -> BT
 }
 
 pub(super) fn hash(spec: &TaskStoreClusterSpec) -> String {
-    let text = serde_json::to_vec(&inputs(spec)).expect("a spec is always valid JSON");
-    blake3::hash(&text).to_hex()[..16].to_owned()
+    digest(&inputs(spec))
 }
 
 /// Returns the fields that a pod is rendered from.

@@ -29,8 +29,11 @@ use crds::{MemberId, TaskStoreCluster};
 use k8s_openapi::api::core::v1::ServiceAccount;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::Resource;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 
-use crate::world::cluster_name;
+use crate::world::{cluster_name, uid};
 
 /// Returns the owner reference that deletes an object together with its cluster.
 pub fn owner(cluster: &TaskStoreCluster) -> OwnerReference {
@@ -38,7 +41,7 @@ pub fn owner(cluster: &TaskStoreCluster) -> OwnerReference {
         api_version: TaskStoreCluster::api_version(&()).into_owned(),
         kind: TaskStoreCluster::kind(&()).into_owned(),
         name: cluster_name(cluster).to_owned(),
-        uid: cluster.metadata.uid.clone().unwrap_or_default(),
+        uid: uid(cluster).to_owned(),
         controller: Some(true),
         // A foreground deletion of the cluster must never hang, so it does not wait for our objects.
         block_owner_deletion: None,
@@ -51,6 +54,21 @@ fn owner_of_data(cluster: &TaskStoreCluster) -> Option<Vec<OwnerReference>> {
         VolumePolicy::Delete => Some(vec![owner(cluster)]),
         VolumePolicy::Retain => None,
     }
+}
+
+/// Reads a part of an object that is written as in a manifest. Tests fail on a field that Kubernetes does not know.
+fn manifest<T: DeserializeOwned + Serialize>(fields: Value) -> T {
+    let read = T::deserialize(&fields).expect("our own manifests have the right types");
+    debug_assert!(covers(&json!(read), &fields), "an unknown field: {fields}");
+    read
+}
+
+pub fn label_of<'a>(meta: &'a ObjectMeta, key: &str) -> Option<&'a str> {
+    Some(meta.labels.as_ref()?.get(key)?)
+}
+
+pub fn annotation_of<'a>(meta: &'a ObjectMeta, key: &str) -> Option<&'a str> {
+    Some(meta.annotations.as_ref()?.get(key)?)
 }
 
 /// Copies labels or annotations.
@@ -127,12 +145,11 @@ pub fn service_account(cluster: &TaskStoreCluster) -> ServiceAccount {
 
 /// Whether `actual` has everything that `wanted` sets. Fields that the API server adds by default do not
 /// count.
-pub fn covers(actual: &serde_json::Value, wanted: &serde_json::Value) -> bool {
-    use serde_json::Value;
+pub fn covers(actual: &Value, wanted: &Value) -> bool {
     match (actual, wanted) {
-        (Value::Object(actual), Value::Object(wanted)) => wanted
+        (Value::Object(_), Value::Object(wanted)) => wanted
             .iter()
-            .all(|(key, value)| actual.get(key).is_some_and(|found| covers(found, value))),
+            .all(|(key, value)| covers(&actual[key], value)),
         (Value::Array(actual), Value::Array(wanted)) => {
             actual.len() == wanted.len() && actual.iter().zip(wanted).all(|(a, w)| covers(a, w))
         }

@@ -11,6 +11,7 @@
 //! node of the lost one.
 
 use crds::cluster::Spread;
+use crds::job::Job;
 use crds::names::label;
 use crds::{MemberId, TaskStoreCluster};
 use k8s_openapi::api::core::v1::{
@@ -19,19 +20,32 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 
 use super::member_selector;
+use crate::world::{Observed, job};
 
 pub const ZONE: &str = "topology.kubernetes.io/zone";
 pub const HOSTNAME: &str = "kubernetes.io/hostname";
 /// The largest weight that Kubernetes accepts.
 const WEIGHT: i32 = 100;
 
-/// What is known about a member's place when its pod is made.
+/// The facts about a member's place at the moment when its pod is made.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Place {
     /// The member that this one replaces.
     pub replaces: Option<MemberId>,
     /// Whether every node for members has a zone label. False if the operator may not read nodes.
     pub has_zones: bool,
+}
+
+impl Place {
+    pub fn of(cluster: &TaskStoreCluster, observed: &Observed, member: MemberId) -> Self {
+        let job = job(cluster).map(Job::fields);
+        Self {
+            replaces: job
+                .filter(|job| job.members.contains(&member))
+                .and_then(|job| job.replaces),
+            has_zones: observed.has_zones,
+        }
+    }
 }
 
 /// Adds the rules for one member's pod to those of the user.

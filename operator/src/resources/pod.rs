@@ -13,10 +13,9 @@ use crds::names::{
     label,
 };
 use crds::{MemberId, TaskStoreCluster, quantity};
-use k8s_openapi::api::core::v1::{
-    Container, Pod, PodSpec, SecretProjection, Volume, VolumeProjection,
-};
+use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, Volume};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde_json::json;
 
 use super::inputs::{self, RENDERER_REVISION};
 use super::mounts::{claimed, entries, mount, projected};
@@ -76,12 +75,10 @@ pub fn build(
     if let Some(access) = access(cluster, identity, start) {
         labels.extend(access.labels());
     }
+    let (hash, revision) = (inputs::hash(&cluster.spec), RENDERER_REVISION.to_string());
     let mut annotations = texts([
-        (annotation::TEMPLATE_HASH, &inputs::hash(&cluster.spec)),
-        (
-            annotation::RENDERER_REVISION,
-            &RENDERER_REVISION.to_string(),
-        ),
+        (annotation::TEMPLATE_HASH, &hash),
+        (annotation::RENDERER_REVISION, &revision),
     ]);
     if let Some(named) = &cluster.spec.image {
         annotations.insert(annotation::IMAGE.into(), named.clone());
@@ -154,26 +151,17 @@ pub(super) fn alone(
         container.image = Some(image.to_owned());
         container.args = Some(arguments(cluster, identity, start));
     }
-    let disk = claimed(DATA_VOLUME, identity.volume.to_owned());
-    mount(&mut spec, disk, DATA_DIR);
+    mount(&mut spec, claimed(DATA_VOLUME, identity.volume), DATA_DIR);
     mount(&mut spec, tls_volume(cluster, identity.member), TLS_DIR);
-    if let Some(secret) = cluster.spec.tls.client_ca_secret_name.clone() {
+    if let Some(secret) = &cluster.spec.tls.client_ca_secret_name {
         let bundle = entries(secret, &[(CA_CERTIFICATE, CA_CERTIFICATE)]);
-        let volume = projected(CLIENTS_CA_VOLUME, vec![bundle]);
+        let volume = projected(CLIENTS_CA_VOLUME, &[bundle]);
         mount(&mut spec, volume, CLIENTS_CA_DIR);
     }
-    if let Some(secret) = tokens_secret(cluster).cloned() {
+    if let Some(secret) = tokens_secret(cluster) {
         // A member starts without the Secret, too.
-        let tokens = VolumeProjection {
-            secret: Some(SecretProjection {
-                name: secret,
-                optional: Some(true),
-                ..Default::default()
-            }),
-            ..Default::default()
-        };
-        let volume = projected(TOKENS_VOLUME, vec![tokens]);
-        mount(&mut spec, volume, TOKENS_DIR);
+        let tokens = json!({"name": secret, "optional": true});
+        mount(&mut spec, projected(TOKENS_VOLUME, &[tokens]), TOKENS_DIR);
     }
     if let Some(access) = access(cluster, identity, start) {
         access.mount(&mut spec);
@@ -250,11 +238,8 @@ fn tls_volume(cluster: &TaskStoreCluster, member: MemberId) -> Volume {
     ];
     let named = cluster.spec.tls.secret_name.clone();
     let client = named.unwrap_or_else(|| names::client_secret(name));
-    let sources = vec![
-        entries(names::member_secret(name, member), &own),
-        entries(client, &pair),
-    ];
-    projected(TLS_VOLUME, sources)
+    let own = entries(&names::member_secret(name, member), &own);
+    projected(TLS_VOLUME, &[own, entries(&client, &pair)])
 }
 
 /// Returns the Secret with the tokens of callers, if the spec names one.

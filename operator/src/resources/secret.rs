@@ -7,7 +7,7 @@ use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{metadata, owner_of_data, texts};
+use super::{annotation_of, metadata, owner_of_data, texts};
 use crate::authorities::{Authorities, Other};
 use crate::certificates::{self, Pair};
 use crate::world::{Credentials, Key, cluster_name, key};
@@ -36,7 +36,7 @@ pub fn authority(cluster: &TaskStoreCluster, cluster_id: &str, known: &Authoriti
         Some(Other::Previous(certificate_pem)) => {
             [&signer[..], &[(PREVIOUS_CERTIFICATE, certificate_pem)]].concat()
         }
-        // Without `ca.key`, an earlier version of the operator does not take this for a CA that can sign.
+        // `ca.key` is left out, so that an earlier version of the operator does not take this for a CA that can sign.
         Some(Other::Lost(certificates_pem)) => {
             let lost = [(CA_CERTIFICATE, certificates_pem.as_str())];
             [&lost[..], &of(NEXT, &known.signer)].concat()
@@ -60,20 +60,19 @@ pub fn authorities(found: &Secret) -> Option<Authorities> {
         Some(signer) => (signer, next.map(Other::Next).or_else(previous)),
         None => (next?, Some(Other::Lost(entry(found, CA_CERTIFICATE)?))),
     };
-    let annotations = found.metadata.annotations.as_ref();
     Some(Authorities {
         signer,
         other,
-        made_for: annotations.and_then(|known| known.get(annotation::ROTATE).cloned()),
+        made_for: annotation_of(&found.metadata, annotation::ROTATE).map(str::to_owned),
     })
 }
 
 /// A certificate that the cluster's CA signs. It lies in a Secret of its own.
 #[derive(Clone, Copy, Debug)]
 pub enum Leaf {
-    /// Shown by one member to its peers and to the operator.
+    /// One member shows this certificate to its peers and to the operator.
     Member(MemberId),
-    /// Shown by all members on the client port.
+    /// All members show this certificate on the client port.
     Client,
 }
 
@@ -150,8 +149,7 @@ pub fn accepted_spec(cluster: &TaskStoreCluster) -> Secret {
 
 /// Whether a ConfigMap was published for this cluster, and is no copy of another cluster's.
 pub fn is_published_for(found: &ObjectMeta, cluster: &Key) -> bool {
-    let annotations = found.annotations.as_ref();
-    annotations.and_then(|all| all.get(annotation::CA_OF)) == Some(&published_for(cluster))
+    annotation_of(found, annotation::CA_OF) == Some(&published_for(cluster))
 }
 
 fn published_for((namespace, cluster): &Key) -> String {

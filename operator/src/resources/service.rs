@@ -12,7 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::{Value, json};
 
-use super::{add_metadata, member_selector, metadata};
+use super::{add_metadata, annotation_of, member_selector, metadata};
 use crate::world::cluster_name;
 
 type Texts = BTreeMap<String, String>;
@@ -75,10 +75,8 @@ fn described(cluster: &TaskStoreCluster, name: String, annotations: Texts) -> Ob
 
 /// Reads the recorded keys: those of labels, then those of annotations.
 fn recorded(metadata: &ObjectMeta) -> Keys {
-    let annotations = metadata.annotations.as_ref();
-    let keys = annotations.and_then(|all| all.get(annotation::FROM_SPEC));
-    keys.and_then(|keys| serde_json::from_str(keys).ok())
-        .unwrap_or_default()
+    let keys = annotation_of(metadata, annotation::FROM_SPEC).unwrap_or_default();
+    serde_json::from_str(keys).unwrap_or_default()
 }
 
 /// Whether a Service has the labels and annotations that the spec asks for, and none that the spec had earlier.

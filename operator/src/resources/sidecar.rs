@@ -25,15 +25,14 @@ use crds::TaskStoreCluster;
 use crds::names::{self, CA_VOLUME, CLIENT_PORT, annotation};
 use crds::template::TemplateMetadata;
 use k8s_openapi::api::core::v1::{
-    ConfigMapProjection, ConfigMapVolumeSource, Container, EnvVar, PodSecurityContext, PodSpec,
-    ProjectedVolumeSource, SecurityContext, ServiceAccountTokenProjection, Volume, VolumeMount,
-    VolumeProjection,
+    Container, EnvVar, PodSecurityContext, PodSpec, SecurityContext, Volume,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde_json::json;
 
-use super::add_metadata;
 use super::mounts::mounted;
 use super::secret::CA_CERTIFICATE;
+use super::{add_metadata, manifest};
 use crate::world::{audiences, cluster_name};
 
 /// Grace period of an app whose template sets none.
@@ -224,23 +223,21 @@ struct Wiring {
 impl Wiring {
     fn of(cluster: &TaskStoreCluster) -> Self {
         let has_ca = cluster.spec.tls.secret_name.is_none();
-        let ca = has_ca.then(|| names::ca_config_map(cluster_name(cluster)));
+        let ca = has_ca.then(|| json!({"name": names::ca_config_map(cluster_name(cluster))}));
         let audience = audiences(cluster).into_iter().next();
+        let volume = match &audience {
+            None => ca.map(|ca| json!({"name": CA_VOLUME, "configMap": ca})),
+            Some(audience) => {
+                let mut sources = Vec::from_iter(ca.map(|ca| json!({"configMap": ca})));
+                let token = json!({"audience": audience, "path": TOKEN_FILE});
+                sources.push(json!({"serviceAccountToken": token}));
+                Some(json!({"name": CA_VOLUME, "projected": {"sources": sources}}))
+            }
+        };
         Self {
             has_ca,
             has_token: audience.is_some(),
-            volume: match (ca, audience) {
-                (None, None) => None,
-                (Some(name), None) => Some(Volume {
-                    name: CA_VOLUME.into(),
-                    config_map: Some(ConfigMapVolumeSource {
-                        name,
-                        ..Default::default()
-                    }),
-                    ..Default::default()
-                }),
-                (ca, Some(audience)) => Some(with_token(ca, audience)),
-            },
+            volume: volume.map(manifest),
         }
     }
 
@@ -263,12 +260,9 @@ impl Wiring {
         if self.has_token && !is_taken {
             dirs.push(TOKEN_DIR);
         }
-        if !dirs.is_empty() {
+        for dir in dirs {
             let mounts = container.volume_mounts.get_or_insert_default();
-            mounts.extend(dirs.into_iter().map(|dir| VolumeMount {
-                read_only: Some(true),
-                ..mounted(CA_VOLUME, dir)
-            }));
+            mounts.push(mounted(CA_VOLUME, dir, true));
         }
         variables.extend(theirs);
         container.env = Some(variables);
@@ -276,39 +270,8 @@ impl Wiring {
     }
 }
 
-/// Returns the volume with the CA in this ConfigMap, and a token of the pod's ServiceAccount beside it.
-fn with_token(ca: Option<String>, audience: String) -> Volume {
-    let ca = ca.map(|name| VolumeProjection {
-        config_map: Some(ConfigMapProjection {
-            name,
-            ..Default::default()
-        }),
-        ..Default::default()
-    });
-    let token = VolumeProjection {
-        service_account_token: Some(ServiceAccountTokenProjection {
-            audience: Some(audience),
-            path: TOKEN_FILE.into(),
-            ..Default::default()
-        }),
-        ..Default::default()
-    };
-    Volume {
-        name: CA_VOLUME.into(),
-        projected: Some(ProjectedVolumeSource {
-            sources: Some(ca.into_iter().chain([token]).collect()),
-            ..Default::default()
-        }),
-        ..Default::default()
-    }
-}
-
 fn variable(name: &str, value: String) -> EnvVar {
-    EnvVar {
-        name: name.into(),
-        value: Some(value),
-        ..EnvVar::default()
-    }
+    manifest(json!({"name": name, "value": value}))
 }
 
 fn joined<T: Extend<I> + IntoIterator<Item = I>, I>(

@@ -6,14 +6,10 @@
 use crds::TaskStoreCluster;
 use crds::cluster::UserIds;
 use crds::names::{self, ADMIN_PORT, CLIENT_PORT, HEALTH_PORT, MEMBER_CONTAINER, PEER_PORT};
-use k8s_openapi::api::core::v1::{
-    Capabilities, Container, ContainerPort, HTTPGetAction, LocalObjectReference,
-    PodSecurityContext, PodSpec, Probe, ResourceRequirements, SeccompProfile, SecurityContext,
-    Toleration,
-};
-use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use k8s_openapi::api::core::v1::PodSpec;
+use serde_json::{Value, json};
 
-use super::sidecar;
+use super::{manifest, sidecar};
 use crate::world::cluster_name;
 
 /// The user id that TaskStore runs as. Any id but root's would do; this is the usual one for containers
@@ -36,107 +32,78 @@ const GRACE_SECONDS: i64 = 30;
 
 pub fn template(cluster: &TaskStoreCluster) -> PodSpec {
     let (spec, scheduling) = (&cluster.spec, &cluster.spec.scheduling);
-    // Without these the pod would be deleted five minutes after its node is lost, although its member may be alive.
-    let lost = ["not-ready", "unreachable"].map(|state| Toleration {
-        key: Some(format!("node.kubernetes.io/{state}")),
-        operator: Some("Exists".into()),
-        effect: Some("NoExecute".into()),
-        ..Default::default()
+    // Kubernetes deletes a pod without these tolerations five minutes after its node is lost.
+    let lost = ["not-ready", "unreachable"].map(|state| {
+        json!({"key": format!("node.kubernetes.io/{state}"), "operator": "Exists", "effect": "NoExecute"})
     });
-    let tolerations = lost.into_iter().chain(scheduling.tolerations.clone());
+    let tolerations = lost.map(manifest).into_iter();
     let of_template = sidecar::App::of(cluster).and_then(sidecar::App::account);
     let account = of_template.or_else(|| spec.service_account_name.clone());
     let account = account.unwrap_or_else(|| names::service_account(cluster_name(cluster)));
     let run_as = (spec.user_ids == UserIds::Fixed).then_some(RUN_AS);
-    let pull_secrets = spec.image_pull_secrets.iter();
-    let pull_secrets = pull_secrets.map(|secret| LocalObjectReference {
-        name: secret.name.clone(),
-    });
+    let own = manifest(json!({
+        "subdomain": names::peer_service(cluster_name(cluster)),
+        "serviceAccountName": account,
+        "automountServiceAccountToken": false,
+        "enableServiceLinks": false,
+        "restartPolicy": "Always",
+        "terminationGracePeriodSeconds": GRACE_SECONDS,
+        "imagePullSecrets": unless_empty(&spec.image_pull_secrets),
+        "containers": [container(cluster)],
+        "securityContext": {
+            "runAsNonRoot": true,
+            "runAsUser": run_as,
+            "runAsGroup": run_as,
+            "fsGroup": run_as,
+            // By default the kubelet changes the group of every file on the volume at each start.
+            "fsGroupChangePolicy": "OnRootMismatch",
+            "seccompProfile": {"type": "RuntimeDefault"},
+        },
+    }));
     PodSpec {
-        subdomain: Some(names::peer_service(cluster_name(cluster))),
-        service_account_name: Some(account),
-        automount_service_account_token: Some(false),
-        enable_service_links: Some(false),
-        restart_policy: Some("Always".into()),
-        termination_grace_period_seconds: Some(GRACE_SECONDS),
-        containers: vec![container(cluster)],
-        security_context: Some(PodSecurityContext {
-            run_as_non_root: Some(true),
-            run_as_user: run_as,
-            run_as_group: run_as,
-            fs_group: run_as,
-            // Otherwise the kubelet would change the group of every file on the volume at each start.
-            fs_group_change_policy: Some("OnRootMismatch".into()),
-            seccomp_profile: Some(SeccompProfile {
-                type_: "RuntimeDefault".into(),
-                ..Default::default()
-            }),
-            ..Default::default()
-        }),
-        image_pull_secrets: unless_empty(pull_secrets.collect()),
-        tolerations: Some(tolerations.collect()),
-        node_selector: unless_empty(scheduling.node_selector.clone()),
+        tolerations: Some(tolerations.chain(scheduling.tolerations.clone()).collect()),
+        node_selector: unless_empty(&scheduling.node_selector).cloned(),
         affinity: scheduling.affinity.clone(),
         priority_class_name: scheduling.priority_class_name.clone(),
-        ..Default::default()
+        ..own
     }
 }
 
-fn container(cluster: &TaskStoreCluster) -> Container {
-    let resources = cluster.spec.resources.clone();
-    let ports = [
-        ("client", CLIENT_PORT),
-        ("admin", ADMIN_PORT),
-        ("peers", PEER_PORT),
-        ("health", HEALTH_PORT),
-    ];
-    let ports = ports.map(|(name, number)| ContainerPort {
-        name: Some(name.into()),
-        container_port: i32::from(number),
-        ..Default::default()
-    });
-    Container {
-        name: MEMBER_CONTAINER.into(),
-        image_pull_policy: Some(cluster.spec.image_pull_policy.as_str().into()),
-        ports: Some(ports.into()),
-        resources: Some(ResourceRequirements {
-            requests: unless_empty(resources.requests),
-            limits: unless_empty(resources.limits),
-            ..Default::default()
-        }),
+fn container(cluster: &TaskStoreCluster) -> Value {
+    let resources = &cluster.spec.resources;
+    json!({
+        "name": MEMBER_CONTAINER,
+        "imagePullPolicy": cluster.spec.image_pull_policy.as_str(),
+        "ports": [
+            {"name": "client", "containerPort": CLIENT_PORT},
+            {"name": "admin", "containerPort": ADMIN_PORT},
+            {"name": "peers", "containerPort": PEER_PORT},
+            {"name": "health", "containerPort": HEALTH_PORT},
+        ],
+        "resources": {"requests": unless_empty(&resources.requests), "limits": unless_empty(&resources.limits)},
         // A founder that waits for `initialize` has started and is alive, but is not Ready.
-        startup_probe: Some(probe("/live", 1, STARTUP_PROBES_MAX)),
-        liveness_probe: Some(probe("/live", LIVENESS_PERIOD_SECONDS, LIVENESS_FAILURES)),
-        readiness_probe: Some(probe("/ready", 1, READINESS_FAILURES)),
-        security_context: Some(SecurityContext {
-            allow_privilege_escalation: Some(false),
-            read_only_root_filesystem: Some(true),
-            run_as_non_root: Some(true),
-            capabilities: Some(Capabilities {
-                drop: Some(vec!["ALL".into()]),
-                ..Default::default()
-            }),
-            ..Default::default()
-        }),
-        ..Default::default()
-    }
+        "startupProbe": probe("/live", 1, STARTUP_PROBES_MAX),
+        "livenessProbe": probe("/live", LIVENESS_PERIOD_SECONDS, LIVENESS_FAILURES),
+        "readinessProbe": probe("/ready", 1, READINESS_FAILURES),
+        "securityContext": {
+            "allowPrivilegeEscalation": false,
+            "readOnlyRootFilesystem": true,
+            "runAsNonRoot": true,
+            "capabilities": {"drop": ["ALL"]},
+        },
+    })
 }
 
-fn probe(path: &str, period_seconds: i32, failures: i32) -> Probe {
-    Probe {
-        http_get: Some(HTTPGetAction {
-            path: Some(path.into()),
-            port: IntOrString::Int(i32::from(HEALTH_PORT)),
-            ..Default::default()
-        }),
-        period_seconds: Some(period_seconds),
-        timeout_seconds: Some(2),
-        failure_threshold: Some(failures),
-        ..Default::default()
-    }
+fn probe(path: &str, period_seconds: i32, failures: i32) -> Value {
+    json!({
+        "httpGet": {"path": path, "port": HEALTH_PORT},
+        "periodSeconds": period_seconds,
+        "timeoutSeconds": 2,
+        "failureThreshold": failures,
+    })
 }
 
 /// The API server keeps no empty list or map.
-fn unless_empty<T: Default + PartialEq>(items: T) -> Option<T> {
-    (items != T::default()).then_some(items)
+fn unless_empty<T: Default + PartialEq>(items: &T) -> Option<&T> {
+    (*items != T::default()).then_some(items)
 }

@@ -2,12 +2,11 @@
 
 use crds::names::{self, annotation};
 use crds::{MemberId, TaskStoreCluster, quantity};
-use k8s_openapi::api::core::v1::{
-    PersistentVolumeClaim, PersistentVolumeClaimSpec, VolumeResourceRequirements,
-};
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde_json::json;
 
-use super::{member_labels, metadata, owner_of_data, texts};
+use super::{manifest, member_labels, metadata, owner_of_data, texts};
 use crate::world::cluster_name;
 
 /// Returns the value of [`annotation::STORAGE`]: what a claim cannot change later.
@@ -34,15 +33,11 @@ pub fn build(
             owner_references: owner_of_data(cluster),
             ..metadata(cluster, name)
         },
-        spec: Some(PersistentVolumeClaimSpec {
-            access_modes: Some(vec![storage.access_mode.as_str().into()]),
-            storage_class_name: storage.class_name.clone(),
-            resources: Some(VolumeResourceRequirements {
-                requests: Some([("storage".into(), storage.size.clone())].into()),
-                ..Default::default()
-            }),
-            ..Default::default()
-        }),
-        ..Default::default()
+        spec: manifest(json!({
+            "accessModes": [storage.access_mode.as_str()],
+            "storageClassName": storage.class_name,
+            "resources": {"requests": {"storage": storage.size}},
+        })),
+        status: None,
     }
 }

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use crds::conditions::shortened;
 use crds::names::label;
-use crds::{TaskStoreBackup, TaskStoreCluster, TaskStoreRestore};
+use crds::{TaskStoreCluster, TaskStoreRestore};
 use futures::{StreamExt, stream};
 use jiff::Timestamp;
 use kube::api::{ApiResource, DynamicObject, PostParams};
@@ -32,9 +32,9 @@ use tracing::{info, warn};
 
 use crate::actions::{Action, BackupAction};
 use crate::clients::api_server::watching;
-use crate::clients::objects::{recheck, replace_status, within};
+use crate::clients::objects::{Namespace, within};
 use crate::context::Context;
-use crate::error::{Error, kubernetes};
+use crate::error::{Error, Result, is_refusal, kubernetes};
 
 pub use next::{Found, Next, next};
 
@@ -70,20 +70,25 @@ fn on_error(restore: Arc<TaskStoreRestore>, error: &Error, _: Arc<Context>) -> R
     Requeue::requeue(RETRY)
 }
 
-pub async fn reconcile(
-    restore: Arc<TaskStoreRestore>,
-    ctx: Arc<Context>,
-) -> Result<Requeue, Error> {
+pub async fn reconcile(restore: Arc<TaskStoreRestore>, ctx: Arc<Context>) -> Result<Requeue> {
     let status = restore.status.as_ref();
     let is_final = status.is_some_and(|status| status.phase.is_final());
     if !ctx.leads() || is_final || restore.metadata.deletion_timestamp.is_some() {
         return Ok(Requeue::await_change());
     }
     let now = Timestamp::now();
-    let found = find(&ctx, &restore).await?;
+    let namespace = Namespace::of(&ctx.client, &*restore);
+    let (cluster, backup) = (&restore.spec.cluster.name, &restore.spec.source.backup);
+    let found = Found {
+        cluster: namespace.get("cluster read", cluster).await?,
+        backup: match backup {
+            Some(name) => namespace.get("backup read", name).await?,
+            None => None,
+        },
+    };
     let mut next = next(&restore, &found, now);
     if next.makes_cluster {
-        match make_cluster(&ctx, &restore).await? {
+        match make_cluster(namespace, &restore).await? {
             None => {}
             // A user can change a quota, a policy or a right, so the creation is tried again.
             Some(refusal) if refusal.is_forbidden() => {
@@ -97,7 +102,7 @@ pub async fn reconcile(
     if restore.status.as_ref() != Some(&next.status) {
         let mut wanted = restore.as_ref().clone();
         wanted.status = Some(next.status.clone());
-        replace_status(&ctx.client, "restore status", &wanted).await?;
+        namespace.replace_status("restore status", &wanted).await?;
         let noted = Action::from(BackupAction::NoteRestore {
             name: restore.name_any(),
             version: restore.resource_version().unwrap_or_default(),
@@ -113,36 +118,19 @@ pub async fn reconcile(
     })
 }
 
-async fn find(ctx: &Context, restore: &TaskStoreRestore) -> Result<Found, Error> {
-    let namespace = restore.namespace().unwrap_or_default();
-    let clusters: Api<TaskStoreCluster> = Api::namespaced(ctx.client.clone(), &namespace);
-    let backups: Api<TaskStoreBackup> = Api::namespaced(ctx.client.clone(), &namespace);
-    let cluster = clusters.get_opt(&restore.spec.cluster.name).await;
-    let backup = match &restore.spec.source.backup {
-        Some(name) => backups.get_opt(name).await,
-        None => Ok(None),
-    };
-    Ok(Found {
-        cluster: cluster.map_err(kubernetes("cluster read"))?,
-        backup: backup.map_err(kubernetes("backup read"))?,
-    })
-}
-
 /// Creates the cluster. Returns the API server's refusal, if there is one.
-async fn make_cluster(ctx: &Context, restore: &TaskStoreRestore) -> Result<Option<Status>, Error> {
+async fn make_cluster(place: Namespace<'_>, restore: &TaskStoreRestore) -> Result<Option<Status>> {
     let kind = ApiResource::erase::<TaskStoreCluster>(&());
-    let namespace = restore.namespace().unwrap_or_default();
-    let wanted = &restore.spec.cluster;
+    let (namespace, wanted) = (place.name, &restore.spec.cluster);
     let mut spec = wanted.spec.clone().unwrap_or_default();
     spec.insert("restoredBy".into(), json!(restore.name_any()));
-    let mut cluster = DynamicObject::new(&wanted.name, &kind).within(&namespace);
+    let mut cluster = DynamicObject::new(&wanted.name, &kind).within(namespace);
     let uid = restore.uid().unwrap_or_default();
     cluster.labels_mut().insert(label::RESTORE_UID.into(), uid);
     cluster.data = json!({ "spec": spec });
-    // Reads the restore uncached, because a stale cache could create a cluster again that was already
-    // deleted.
-    recheck(&ctx.client, "restore read again", restore).await?;
-    let clusters: Api<DynamicObject> = Api::namespaced_with(ctx.client.clone(), &namespace, &kind);
+    // A restore from a stale cache could create a cluster again that was already deleted.
+    place.recheck("restore read again", restore).await?;
+    let clusters: Api<DynamicObject> = Api::namespaced_with(place.client.clone(), namespace, &kind);
     match clusters.create(&PostParams::default(), &cluster).await {
         Ok(_) => {
             info!(namespace, cluster = wanted.name, restore = %restore.name_any(), "cluster made");
@@ -150,9 +138,7 @@ async fn make_cluster(ctx: &Context, restore: &TaskStoreRestore) -> Result<Optio
         }
         // The next pass checks whether this restore made the existing cluster.
         Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(None),
-        Err(kube::Error::Api(status)) if matches!(status.code, 400 | 403 | 422) => {
-            Ok(Some(*status))
-        }
+        Err(kube::Error::Api(status)) if is_refusal(&status) => Ok(Some(*status)),
         Err(error) => Err(kubernetes("cluster made")(error)),
     }
 }

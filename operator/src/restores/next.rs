@@ -25,6 +25,8 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 
+use crate::world::recorded;
+
 /// The objects that exist now.
 #[derive(Clone, Debug, Default)]
 pub struct Found {
@@ -49,40 +51,42 @@ pub fn next(restore: &TaskStoreRestore, found: &Found, now: Timestamp) -> Next {
         makes_cluster: false,
         looks_again: false,
     };
-    if next.status.phase.is_final() {
-        return next;
+    if !next.status.phase.is_final()
+        && let Err(words) = advance(restore, found, now, &mut next)
+    {
+        fail(&mut next.status, now, words);
     }
+    next
+}
+
+/// The error says why the restore has failed for good.
+type Outcome = Result<(), String>;
+
+fn advance(restore: &TaskStoreRestore, found: &Found, now: Timestamp, next: &mut Next) -> Outcome {
     if let Some(broken) = violations(&restore.spec).into_iter().next() {
-        fail(&mut next.status, now, broken.message.into_owned());
-        return next;
+        return Err(broken.message.into_owned());
     }
     if restore.spec.cluster.in_place.is_some() {
-        in_place(restore, found, now, &mut next);
-        return next;
+        return in_place(restore, found, next);
     }
-    let own = found
-        .cluster
-        .as_ref()
-        .filter(|cluster| is_made_by(restore, cluster) || was_asked_for(restore, cluster));
+    let own = found.cluster.as_ref();
+    let own = own.filter(|it| is_made_by(restore, it) || was_asked_for(restore, it));
     match (&next.status.source, &next.status.cluster_uid, own) {
         (_, None, None) if found.cluster.is_some() => {
             let name = &restore.spec.cluster.name;
-            let words = format!("a TaskStoreCluster {name} is there already");
-            fail(&mut next.status, now, words);
+            return Err(format!("a TaskStoreCluster {name} is there already"));
         }
         (_, Some(uid), Some(cluster)) if cluster.uid().as_ref() == Some(uid) => {
-            follow(cluster, now, &mut next.status);
+            follow(cluster, now, &mut next.status)?;
         }
-        (_, Some(_), _) => {
-            let words = "the cluster was deleted before it served";
-            fail(&mut next.status, now, words.into());
+        (_, Some(_), _) => return Err("the cluster was deleted before it served".into()),
+        // An earlier TaskStoreRestore of the same name has done the work. Nothing records when it was complete.
+        (_, None, Some(it)) if !is_made_by(restore, it) && restored(it).is_some() => {
+            next.status.cluster_uid = it.uid();
+            follow(it, now, &mut next.status)?;
+            next.status.completed_at = None;
         }
-        (_, None, Some(cluster))
-            if !is_made_by(restore, cluster) && restored(cluster).is_some() =>
-        {
-            show(cluster, now, &mut next.status);
-        }
-        (None, None, _) => resolve(restore, found, now, &mut next),
+        (None, None, _) => resolve(restore, found, next)?,
         (Some(_), None, None) => next.makes_cluster = true,
         (Some(_), None, Some(cluster)) => {
             next.status.cluster_uid = cluster.uid();
@@ -90,31 +94,29 @@ pub fn next(restore: &TaskStoreRestore, found: &Found, now: Timestamp) -> Next {
             next.status.phase = RestorePhase::Restoring;
         }
     }
-    next
+    Ok(())
 }
 
-fn in_place(restore: &TaskStoreRestore, found: &Found, now: Timestamp, next: &mut Next) {
+fn in_place(restore: &TaskStoreRestore, found: &Found, next: &mut Next) -> Outcome {
     let name = &restore.spec.cluster.name;
     let known = next.status.cluster_uid.clone();
     let is_the_one = |cluster: &&TaskStoreCluster| known.is_none() || cluster.uid() == known;
     let Some(cluster) = found.cluster.as_ref().filter(is_the_one) else {
-        let words = match known {
+        return Err(match known {
             None => format!("there is no TaskStoreCluster {name} that could go back"),
             Some(_) => format!("the TaskStoreCluster {name} was deleted before it had gone back"),
-        };
-        return fail(&mut next.status, now, words);
+        });
     };
     next.status.cluster_uid = cluster.uid();
     if next.status.source.is_none() {
-        resolve(restore, found, now, next);
+        resolve(restore, found, next)?;
     }
     // No watch reports the deletion of this cluster, so it is polled.
     next.looks_again = true;
     // The passes of a cluster that is not observed do not update this restore, so the reason for the wait is reported
     // here. With a refused spec they go on if an earlier spec was kept, and then Quorate tells of the members.
-    let status = cluster.status.clone().unwrap_or_default();
     let is_refused = |kind| {
-        let said = get(&status.conditions, kind);
+        let said = get(&recorded(cluster).conditions, kind);
         said.map(|said| said.reason == Reason::InvalidSpec.as_str())
     };
     let is_invalid = is_refused(ConditionType::Progressing) == Some(true)
@@ -122,11 +124,10 @@ fn in_place(restore: &TaskStoreRestore, found: &Found, now: Timestamp, next: &mu
     let field = match (cluster.spec.paused, is_invalid) {
         (true, _) => "spec.paused of the cluster is taken back",
         (false, true) => "the spec of the cluster is put right",
-        (false, false) => return,
+        (false, false) => return Ok(()),
     };
-    if !next.status.phase.is_final() {
-        next.status.message = Some(format!("waits until {field}"));
-    }
+    next.status.message = Some(format!("waits until {field}"));
+    Ok(())
 }
 
 /// Whether this restore made the cluster. The UID tells it from another restore of the same name.
@@ -147,27 +148,17 @@ fn restored(cluster: &TaskStoreCluster) -> Option<&Restored> {
     cluster.status.as_ref()?.restored.as_ref()
 }
 
-/// Shows what an earlier TaskStoreRestore of the same name has done. Nothing records when it was complete.
-fn show(cluster: &TaskStoreCluster, now: Timestamp, status: &mut TaskStoreRestoreStatus) {
-    status.cluster_uid = cluster.uid();
-    follow(cluster, now, status);
-    status.completed_at = None;
-}
-
-fn resolve(restore: &TaskStoreRestore, found: &Found, now: Timestamp, next: &mut Next) {
+fn resolve(restore: &TaskStoreRestore, found: &Found, next: &mut Next) -> Outcome {
     let source = &restore.spec.source;
     if let Some(bucket) = &source.bucket {
         next.status.source = Some(bucket.clone());
-        return;
+        return Ok(());
     }
     let name = source.backup.clone().unwrap_or_default();
-    let backup = found.backup.as_ref();
-    let status = backup.and_then(|backup| backup.status.as_ref());
-    let complete = status.filter(|status| status.phase == BackupPhase::Completed);
-    let place =
-        complete.and_then(|status| Some((status.destination.clone()?, status.lineage.clone()?)));
-    match place {
-        Some((destination, lineage)) => {
+    let status = found.backup.as_ref().and_then(|it| it.status.clone());
+    let status = status.unwrap_or_default();
+    match (status.phase, status.destination, status.lineage) {
+        (BackupPhase::Completed, Some(destination), Some(lineage)) => {
             next.status.source = Some(BucketSource {
                 destination,
                 lineage,
@@ -175,34 +166,32 @@ fn resolve(restore: &TaskStoreRestore, found: &Found, now: Timestamp, next: &mut
             });
             next.status.message = None;
         }
-        None if status.is_some_and(|status| status.phase == BackupPhase::Failed) => {
-            let words = format!("the TaskStoreBackup {name} has failed");
-            fail(&mut next.status, now, words);
-        }
-        None => {
-            let what = match found.backup {
-                Some(_) => "complete",
-                None => "there",
-            };
+        (BackupPhase::Failed, ..) => return Err(format!("the TaskStoreBackup {name} has failed")),
+        _ => {
+            let what = found.backup.as_ref().map_or("there", |_| "complete");
             let words = format!("waiting for the TaskStoreBackup {name} to be {what}");
             next.status.message = Some(words);
             next.looks_again = true;
         }
     }
+    Ok(())
 }
 
 /// Copies the cluster's progress, with its own message, into the restore's status.
-fn follow(cluster: &TaskStoreCluster, now: Timestamp, status: &mut TaskStoreRestoreStatus) {
+fn follow(
+    cluster: &TaskStoreCluster,
+    now: Timestamp,
+    status: &mut TaskStoreRestoreStatus,
+) -> Outcome {
     let Some(theirs) = &cluster.status else {
-        return;
+        return Ok(());
     };
     status.restored.clone_from(&theirs.restored);
     let progress = get(&theirs.conditions, ConditionType::Progressing);
     let message = progress.map_or("", |condition| &condition.message);
     let is = |reason: Reason| progress.is_some_and(|condition| condition.reason == reason.as_str());
     if status.restored.is_none() && is(Reason::RestoreRefused) {
-        fail(status, now, message.to_owned());
-        return;
+        return Err(message.to_owned());
     }
     status.message = Some(shortened(message.to_owned())).filter(|message| !message.is_empty());
     let is_ready = is_true(&theirs.conditions, ConditionType::Ready);
@@ -216,6 +205,7 @@ fn follow(cluster: &TaskStoreCluster, now: Timestamp, status: &mut TaskStoreRest
             RestorePhase::Completed
         }
     };
+    Ok(())
 }
 
 /// Marks the restore as failed. This is final: another try needs a new TaskStoreRestore.

@@ -10,8 +10,8 @@ use super::gaps;
 use crate::jobs::Plan;
 use crate::jobs::backups::scope::Scope;
 use crate::jobs::reports::{Readiness, Said, Standing, no, unknown, yes};
-use crate::world::Observed;
-use crate::world::backups::{Backup, Order};
+use crate::world::backups::Order;
+use crate::world::{Observed, recorded};
 
 pub fn next(cluster: &TaskStoreCluster, observed: &Observed, plan: &Plan) -> Option<BackupStatus> {
     let progress = plan.backup();
@@ -23,7 +23,7 @@ pub fn next(cluster: &TaskStoreCluster, observed: &Observed, plan: &Plan) -> Opt
             ..BackupStatus::default()
         });
     };
-    let old = cluster.status.clone().unwrap_or_default().backup;
+    let old = recorded(cluster).backup.clone();
     // Gaps are kept when the destination changes. The first backup at the new destination is newer than all
     // of them, which removes them.
     let known = old.as_ref().map_or(Vec::new(), |old| old.gaps.clone());
@@ -33,16 +33,15 @@ pub fn next(cluster: &TaskStoreCluster, observed: &Observed, plan: &Plan) -> Opt
     let old = old.unwrap_or_default();
     let identity = plan.progress.identity.as_ref();
     let scope = identity.and_then(|identity| Scope::of(cluster, identity));
-    let is_here = |backup: &&Backup| scope.as_ref().is_some_and(|scope| scope.is_here(backup));
-    let completed = observed.backups.objects.values().filter(is_here);
-    let completed: Vec<_> = completed.map(|backup| &backup.status).collect();
+    let here = scope.iter().flat_map(|scope| scope.here(observed));
+    let completed: Vec<_> = here.map(|backup| &backup.status).collect();
     let taken = completed.iter().filter_map(|one| one.taken_at.clone());
     // A log that is still shipped to another destination does not count.
     let shipping = observed.backups.orders.shipping.as_ref();
     let shipping = shipping.filter(|order| accepted.is_none_or(|here| order.is_to(here)));
     let shipping = shipping.and_then(Order::news);
     let shipped = shipping.and_then(|news| news.to).map(Time);
-    // Without a TaskStoreBackup, the log begins behind a backup that log shipping has made by itself.
+    // Log shipping makes a backup by itself if there is no TaskStoreBackup, and the log begins behind that one.
     let shipped_from = shipping.and_then(|news| news.from).map(Time);
     let recoverable_from = taken.clone().min();
     let recoverable_from = recoverable_from.or(old.recoverable_from).or(shipped_from);
@@ -76,9 +75,7 @@ fn untold_gap(
     completed: &[&TaskStoreBackupStatus],
     known: &[LogGap],
 ) -> Option<(Timestamp, Timestamp)> {
-    let before = completed
-        .iter()
-        .filter(|backup| backup.log_id < newest.log_id);
+    let before = completed.iter().filter(|it| it.log_id < newest.log_id);
     let before = before.max_by_key(|backup| backup.log_id)?;
     let (from, to) = (before.taken_at.as_ref()?, newest.taken_at.as_ref()?);
     let is_known = known.iter().any(|gap| gap.from < *to && *from < gap.to);

@@ -2,17 +2,19 @@
 //! of them.
 
 use crds::conditions::{Course, State, is_true, remove, set, set_course};
-use crds::status::{LogId, OperationKind, Role, TaskStoreClusterStatus};
+use crds::job::{Fields, Job};
+use crds::status::{LogId, Role, TaskStoreClusterStatus};
 use crds::{ConditionType, MemberId, Reason, TaskStoreCluster, Violation};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::view::{View, asleep, not_initialized};
 use super::{backups, degraded, gaps};
+use crate::error::Error;
 use crate::jobs::reports::{Ruled, Said, no, unknown, yes};
 use crate::jobs::{Waiting, outdated};
 use crate::resources::{blame, pod};
-use crate::world::{ClientSecret, Link, list, quorum, short};
+use crate::world::{ClientSecret, list, quorum, short};
 
 type Told = (ConditionType, Said);
 
@@ -28,7 +30,7 @@ pub fn set_all(status: &mut TaskStoreClusterStatus, view: &View<'_>) {
         (ConditionType::TLSReady, tls(view, status)),
         (ConditionType::Paused, paused(cluster)),
     ];
-    // Only some clusters have these. They stay as they were while the plan says nothing about them.
+    // The next conditions depend on the spec. Each stays as it was while the plan says nothing about it.
     let mut of_some = Vec::new();
     if let Some(policy) = &cluster.spec.backup {
         let gaps = gaps::words(status.backup.as_ref().map_or(&[], |known| &known.gaps));
@@ -51,12 +53,12 @@ pub fn set_all(status: &mut TaskStoreClusterStatus, view: &View<'_>) {
     if plan.ruled == Some(Ruled::Open) {
         remove(&mut status.conditions, ConditionType::AccessReady);
     }
-    told.extend(of_some.into_iter().filter_map(|(kind, said)| {
-        let (_, reason, words) = asleep();
-        let asleep = is_asleep.then(|| unknown(reason, words));
-        let unwatched = cluster.spec.paused.then(unwatched);
-        Some((kind, unwatched.or(asleep).or(said)?))
-    }));
+    let (_, reason, words) = asleep();
+    let unseen = is_asleep.then(|| unknown(reason, words));
+    let unseen = cluster.spec.paused.then(unwatched).or(unseen);
+    for (kind, said) in of_some {
+        told.extend(unseen.clone().or(said).map(|said| (kind, said)));
+    }
     if cluster.spec.paused {
         // A paused cluster is not observed, so what is true now may soon be wrong.
         let of_store = told.iter_mut().filter(|(kind, _)| is_of_store(*kind));
@@ -135,11 +137,7 @@ fn quorate(view: &View<'_>) -> Said {
     }
     let progress = &view.plan.progress;
     let voters = progress.membership.iter().flat_map(|known| &known.voters);
-    let members = &view.observed.members;
-    let answers = |voter: &&MemberId| {
-        let member = members.get(*voter);
-        member.is_some_and(|member| member.link == Link::Connected)
-    };
+    let answers = |voter: &&MemberId| view.observed.report_of(**voter).is_some();
     let (count, answering) = (voters.clone().count(), voters.filter(answers).count());
     if answering == 0 {
         return unknown(Reason::NotObserved, "no voter can be asked");
@@ -163,9 +161,7 @@ fn quorate(view: &View<'_>) -> Said {
 
 /// Returns what is wrong with a spec, field by field.
 pub fn refusal(violations: &[Violation]) -> String {
-    let words = violations.iter();
-    let words = words.map(|one| format!("{}: {}", one.field, one.message));
-    words.collect::<Vec<_>>().join("; ")
+    Vec::from_iter(violations.iter().map(Violation::to_string)).join("; ")
 }
 
 fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
@@ -186,10 +182,7 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
         );
         return no(Reason::InvalidSpec, words);
     }
-    if let Some((error, reason)) = view
-        .failure
-        .and_then(|error| Some((error, error.reason()?)))
-    {
+    if let Some((error, reason)) = view.failure.zip(view.failure.and_then(Error::reason)) {
         let words = error.to_string();
         let advice = pod::advice(cluster, &words);
         let field = blame::field(cluster, &words).filter(|_| error.is_refusal());
@@ -200,7 +193,7 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
     // TaskStoreRestore.
     let mut waiting = plan.waiting.iter();
     if let Some(refused) = waiting.find(|wait| wait.reason() == Reason::RestoreRefused) {
-        return yes(Reason::RestoreRefused, refused.words());
+        return refused.told().said;
     }
     let waits: Vec<String> = plan.waiting.iter().map(Waiting::words).collect();
     let operation = plan.progress.operation.as_ref();
@@ -208,7 +201,7 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
         && let Some(deadline) = &operation.deadline
         && deadline.0 <= view.now
     {
-        let (kind, step) = (operation.kind, operation.step);
+        let Fields { kind, step, .. } = operation.job.fields();
         let words = format!("{kind:?} at {step:?} takes long: {}", waits.join("; "));
         return yes(Reason::OperationOverdue, words);
     }
@@ -216,25 +209,7 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
         return yes(first.reason(), waits.join("; "));
     }
     if let Some(operation) = operation {
-        let reason = match operation.kind {
-            OperationKind::Bootstrap => Reason::Bootstrapping,
-            OperationKind::Adopt => Reason::Adopting,
-            OperationKind::ScaleOut => Reason::ScalingOut,
-            OperationKind::ScaleIn => Reason::ScalingIn,
-            OperationKind::Replace => Reason::Replacing,
-            OperationKind::Rollout => Reason::RollingOut,
-            OperationKind::Recover | OperationKind::RecoverClaims => Reason::Recovering,
-            OperationKind::Restore | OperationKind::RestoreInPlace => Reason::Restoring,
-        };
-        let how = match reason {
-            Reason::Recovering => "on the volume of",
-            _ => "in place of",
-        };
-        let mut words = format!("{:?}: {}", operation.step, list(&operation.members));
-        if let Some(earlier) = operation.replaces {
-            words += &format!(" {how} {}", short(earlier));
-        }
-        return yes(reason, words);
+        return under_way(&operation.job);
     }
     if view.is_asleep() {
         let words = "stopping all members, because spec.hibernated is set";
@@ -250,6 +225,23 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
         Some((reason, words)) => no(reason, format!("nothing to do; {words}")),
         None => no(Reason::Settled, "nothing to do"),
     }
+}
+
+fn under_way(job: &Job) -> Said {
+    let (reason, how) = match job {
+        Job::Bootstrap(_) => (Reason::Bootstrapping, ""),
+        Job::Adopt(_) => (Reason::Adopting, ""),
+        Job::ScaleOut(_) => (Reason::ScalingOut, ""),
+        Job::ScaleIn(_) => (Reason::ScalingIn, ""),
+        Job::Replace(..) => (Reason::Replacing, "in place of"),
+        Job::Rollout(_) => (Reason::RollingOut, ""),
+        Job::Recover(_) | Job::RecoverClaims(_) => (Reason::Recovering, "on the volume of"),
+        Job::Restore(_) | Job::RestoreInPlace(_) => (Reason::Restoring, "in place of"),
+    };
+    let job = job.fields();
+    let earlier = job.replaces.map(|it| format!(" {how} {}", short(it)));
+    let (step, members, earlier) = (job.step, list(&job.members), earlier.unwrap_or_default());
+    yes(reason, format!("{step:?}: {members}{earlier}"))
 }
 
 /// Returns what a person may want to know of a cluster at rest.
@@ -297,11 +289,11 @@ fn stable(view: &View<'_>) -> Said {
     let Some(membership) = membership.filter(|_| view.is_initialized()) else {
         return not_initialized();
     };
-    if !membership.joint.is_empty() {
+    if membership.is_joint() {
         return no(Reason::Joint, "a configuration change is half done");
     }
     match &view.plan.progress.operation {
-        Some(operation) => no(Reason::Changing, format!("{:?} runs", operation.kind)),
+        Some(known) => no(Reason::Changing, format!("{:?} runs", known.job.kind())),
         None => {
             let words = format!("voters are {}", list(&membership.voters));
             yes(Reason::Uniform, words)
@@ -318,8 +310,7 @@ fn tls(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
             ClientSecret::Missing => Reason::SecretMissing,
             _ => Reason::SecretInvalid,
         };
-        let (name, state) = (name.to_owned(), state.clone());
-        let waiting = Waiting::ClientSecret { name, state };
+        let waiting = Waiting::ClientSecret(name.to_owned(), state.clone());
         return no(reason, waiting.words());
     }
     let is_read = |named: &Option<String>, known: &Option<(String, ClientSecret)>| {
@@ -351,11 +342,9 @@ fn tls(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
 }
 
 fn paused(cluster: &TaskStoreCluster) -> Said {
+    let words = "spec.paused is set; status is not updated until it is unset";
     match cluster.spec.paused {
-        true => yes(
-            Reason::PausedBySpec,
-            "spec.paused is set; status is not updated until it is unset",
-        ),
+        true => yes(Reason::PausedBySpec, words),
         false => no(Reason::NotPaused, "spec.paused is not set"),
     }
 }

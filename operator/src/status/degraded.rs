@@ -16,18 +16,21 @@ pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
         let voters: Vec<MemberId> = voters.map(|member| member.id).collect();
         (!voters.is_empty()).then_some(voters)
     };
-    if let Some(waiting) = plan.waiting.iter().find(|waiting| waiting.degrades()) {
-        return yes(waiting.reason(), waiting.words());
+    if let Some(told) = plan
+        .waiting
+        .iter()
+        .map(Waiting::told)
+        .find(|it| it.degrades)
+    {
+        return told.said;
     }
     if let Some(damaged) = those(&|member| member.health == Health::Damaged) {
         let report = observed.report_of(damaged[0]);
         let what = report.map_or(String::new(), |report| report.damage.clone());
-        let words = Waiting::Damaged(damaged[0], what).words();
-        return yes(Reason::MemberDamaged, words);
+        return Waiting::Damaged(damaged[0], what).told().said;
     }
     if let Some(going) = those(&|member| observed.is_volume_going(member.id)) {
-        let waiting = Waiting::VolumesGoing(going);
-        return yes(waiting.reason(), waiting.words());
+        return Waiting::VolumesGoing(going).told().said;
     }
     if !view.is_initialized() {
         return not_initialized();
@@ -38,14 +41,11 @@ pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
     if let Some(words) = drain(view, status) {
         return yes(Reason::DrainWaiting, words);
     }
-    let mut pods = voters(status).filter_map(|member| observed.pod_of(member.id));
-    let unschedulable = pods.find_map(|pod| match pod.trouble.as_ref()? {
-        Trouble::Unschedulable(words) => Some((pod.member, words)),
-        Trouble::Container(_) => None,
-    });
-    if let Some((member, words)) = unschedulable {
-        let words = format!("{} cannot be scheduled: {words}", short(member));
-        return yes(Reason::MemberUnschedulable, words);
+    for pod in voters(status).filter_map(|member| observed.pod_of(member.id)) {
+        if let Some(Trouble::Unschedulable(words)) = &pod.trouble {
+            let words = format!("{} cannot be scheduled: {words}", short(pod.member));
+            return yes(Reason::MemberUnschedulable, words);
+        }
     }
     let missing = plan.progress.recovery.as_ref().map(|offer| &offer.missing);
     if let Some(missing) = missing.filter(|missing| !missing.is_empty()) {
@@ -100,10 +100,8 @@ fn drain(view: &View<'_>, status: &TaskStoreClusterStatus) -> Option<String> {
     let observed = view.observed;
     let waiting = voters(status).find(|member| observed.is_without_node(member.id))?;
     let node = waiting.node.as_ref()?;
-    let there = voters(status).find(|member| {
-        let pod = observed.pod_of(member.id);
-        member.id != waiting.id && pod.is_some_and(|pod| pod.node.as_ref() == Some(node))
-    })?;
+    let mut others = voters(status).filter(|member| member.id != waiting.id);
+    let there = others.find(|member| observed.node_of(member.id) == Some(node))?;
     Some(format!(
         "{} was evicted from node {node} and its volume is there; the eviction of {} from the same node waits \
          until it is back",

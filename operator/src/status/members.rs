@@ -8,13 +8,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::view::View;
 use crate::jobs::{Seat, is_beside, loss, roster};
-use crate::world::{Phase, VolumeState, cluster_name};
+use crate::world::{Phase, VolumeState, cluster_name, recorded};
 
 pub fn members(view: &View<'_>) -> Vec<MemberStatus> {
     let (observed, progress) = (view.observed, &view.plan.progress);
-    let seats = progress.identity.as_ref();
-    let seats = seats.map(|identity| roster(identity, progress, view.leader.as_ref()));
-    let seats = seats.unwrap_or_default();
+    let seats = roster(progress, view.leader.as_ref());
     let in_use = observed.volumes.values().filter(|volume| {
         volume.state != VolumeState::Retired || observed.pod_of(volume.member).is_some()
     });
@@ -25,7 +23,7 @@ pub fn members(view: &View<'_>) -> Vec<MemberStatus> {
 
 fn member(view: &View<'_>, seats: &BTreeMap<MemberId, Seat>, id: MemberId) -> MemberStatus {
     let (cluster, observed, progress) = (view.cluster, view.observed, &view.plan.progress);
-    let mut old = cluster.status.iter().flat_map(|status| &status.members);
+    let mut old = recorded(cluster).members.iter();
     let before = old.find(|known| known.id == id);
     let role = match seats.get(&id) {
         Some(Seat::Voter) => Role::Voter,
@@ -40,9 +38,7 @@ fn member(view: &View<'_>, seats: &BTreeMap<MemberId, Seat>, id: MemberId) -> Me
     let since = since.and_then(|known| known.since.clone());
     // The UID of the first volume stays for life, so that another volume of the same name is noticed. Before the
     // cluster's identity is recorded, the volume may belong to another store.
-    let volume = observed
-        .volume_of(id)
-        .filter(|_| progress.identity.is_some());
+    let volume = progress.identity.as_ref().and(observed.volume_of(id));
     let known_volume = before.and_then(|known| known.pvc_uid.clone());
     // The time since when a leader has reported the member as lost without a break. The count restarts with a new
     // leader, a new operator and the end of a pause.
@@ -52,10 +48,7 @@ fn member(view: &View<'_>, seats: &BTreeMap<MemberId, Seat>, id: MemberId) -> Me
     // The last node stays known while the pod is created again, because the volume may be there.
     let pod = observed.pod_of(id);
     let (node, zone) = pod.map_or((None, None), |pod| (pod.node.clone(), pod.zone.clone()));
-    let report = observed
-        .members
-        .get(&id)
-        .and_then(|member| member.report.as_ref());
+    let report = observed.members.get(&id).and_then(|it| it.report.as_ref());
     let version = report.map(|report| report.version.clone());
     let version = version.filter(|version| !version.is_empty());
     MemberStatus {
@@ -75,31 +68,20 @@ fn member(view: &View<'_>, seats: &BTreeMap<MemberId, Seat>, id: MemberId) -> Me
 /// Returns the health of a member. Its own report about an unusable or blank volume comes first, then the
 /// leader's report, then the member's own phase. Without any report it is unknown.
 fn health(view: &View<'_>, id: MemberId, before: Option<&MemberStatus>) -> Health {
-    let (observed, report) = (view.observed, view.observed.report_of(id));
-    match report.map(|report| report.phase) {
-        Some(Phase::Damaged) => return Health::Damaged,
-        Some(Phase::TooOld { .. }) => return Health::TooOld,
-        Some(Phase::Blank) => {
-            let volume = observed.volume_of(id);
-            return match volume.is_some_and(|volume| volume.state == VolumeState::Formatted) {
-                true => Health::Blank,
-                false => Health::Starting,
-            };
-        }
-        _ => {}
-    }
-    if let Some(leader) = view.leader {
-        if leader.id == id {
-            return Health::CaughtUp;
-        }
-        if let Some(peer) = leader.raft.peers.get(&id) {
-            return peer.health;
-        }
-    }
-    match report.map(|report| report.phase) {
-        Some(Phase::Starting | Phase::Empty | Phase::Recovering) => Health::Starting,
+    let volume = view.observed.volume_of(id).map(|volume| volume.state);
+    let by_leader = view.leader.and_then(|leader| match leader.id == id {
+        true => Some(Health::CaughtUp),
+        false => leader.raft.peers.get(&id).copied(),
+    });
+    match (view.observed.phase_of(id), by_leader) {
+        (Some(Phase::Damaged), _) => Health::Damaged,
+        (Some(Phase::TooOld { .. }), _) => Health::TooOld,
+        (Some(Phase::Blank), _) if volume == Some(VolumeState::Formatted) => Health::Blank,
+        (Some(Phase::Blank), _) => Health::Starting,
+        (_, Some(health)) => health,
+        (Some(Phase::Starting | Phase::Empty | Phase::Recovering), None) => Health::Starting,
         // The member serves and only lacks a leader for a moment, so an election must not flip its health.
-        Some(Phase::Serving) => before.map_or(Health::Starting, |known| known.health),
-        _ => Health::Unknown,
+        (Some(Phase::Serving), None) => before.map_or(Health::Starting, |known| known.health),
+        (_, None) => Health::Unknown,
     }
 }

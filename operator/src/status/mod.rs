@@ -19,7 +19,7 @@ use jiff::Timestamp;
 use crate::error::Error;
 use crate::jobs::Plan;
 use crate::jobs::reports::{no, unknown};
-use crate::world::{Observed, Start, cluster_name};
+use crate::world::{Observed, Start, cluster_name, recorded};
 use view::View;
 
 pub fn next(
@@ -29,12 +29,13 @@ pub fn next(
     failure: Option<&Error>,
     now: Timestamp,
 ) -> TaskStoreClusterStatus {
-    let old = cluster.status.clone().unwrap_or_default();
-    if cluster.spec.paused && is_told_paused(cluster, &old) {
-        return old;
+    let old = recorded(cluster);
+    let is_seen = old.observed_generation == cluster.metadata.generation;
+    if cluster.spec.paused && is_seen && is_true(&old.conditions, ConditionType::Paused) {
+        return old.clone();
     }
     let progress = &plan.progress;
-    let leader = observed.leader(progress.identity.as_ref(), progress.membership.as_ref());
+    let leader = observed.leader(progress);
     let view = View {
         cluster,
         observed,
@@ -56,7 +57,7 @@ pub fn next(
         leader: leader.map(|leader| names::pod(cluster_name(cluster), leader.id)),
         feature_level: level.or(old.feature_level),
         backup: backups::next(cluster, observed, plan),
-        template: template(observed).or(old.template),
+        template: template(observed).or(old.template.clone()),
         summary: Some(summary(&members, voters)),
         selector: Some(names::pod_selector(cluster_name(cluster))),
         replicas: i32::try_from(voters).unwrap_or(i32::MAX),
@@ -69,11 +70,6 @@ pub fn next(
     status
 }
 
-fn is_told_paused(cluster: &TaskStoreCluster, status: &TaskStoreClusterStatus) -> bool {
-    status.observed_generation == cluster.metadata.generation
-        && is_true(&status.conditions, ConditionType::Paused)
-}
-
 /// Returns the status of a cluster whose spec is refused, and which no earlier spec is known of. It is not observed
 /// until the spec is corrected, so what was true may soon be wrong.
 pub fn invalid(
@@ -81,7 +77,7 @@ pub fn invalid(
     violations: &[Violation],
     now: Timestamp,
 ) -> TaskStoreClusterStatus {
-    let mut status = cluster.status.clone().unwrap_or_default();
+    let mut status = recorded(cluster).clone();
     let words = "the cluster is not observed while its spec breaks a rule";
     let known = ConditionType::ALL.iter().copied();
     let known = known.filter(|kind| get(&status.conditions, *kind).is_some());

@@ -1,4 +1,4 @@
-//! What the status of a pass follows from, and what several conditions say.
+//! The inputs of the status of a pass, and the sentences that several conditions share.
 
 use crds::{Reason, TaskStoreCluster};
 use jiff::Timestamp;

@@ -6,8 +6,7 @@ use std::time::Duration;
 use crds::MemberId;
 use crds::backup::{BackupPhase, TaskStoreBackupStatus};
 use crds::backup_policy::Keep;
-use crds::destination::Lineage;
-use crds::status::{Drill, DrillOutcome, LogId, whole_seconds};
+use crds::status::{Drill, DrillOutcome, whole_seconds};
 use jiff::Timestamp;
 
 use super::object::Life;
@@ -51,13 +50,19 @@ pub struct Order<T> {
     pub heard: Heard<T>,
 }
 
-/// What is ordered of whom, and what came of the same order before.
+/// The subject of an order, the member that gets it, and its earlier tries.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Ask {
     /// The outcome of an order says nothing about any other one.
     pub about: About,
     pub member: MemberId,
-    /// Number of failures in a row of the same order before this one.
+    pub tries: Tries,
+}
+
+/// The outcome of the same order before. The default stands for an order that was never given.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Tries {
+    /// Number of failures in a row.
     pub failures: u32,
     /// Members that have refused the same order for good, or could not carry it out, in the order of their answers.
     pub refused: Vec<MemberId>,
@@ -122,24 +127,12 @@ pub enum Writing {
         /// Progress in steps of ten percent.
         percent: u8,
     },
-    Done(Facts),
+    /// The status holds the facts of the backup's manifest, and nothing else.
+    Done(Box<TaskStoreBackupStatus>),
     /// The bucket already has a backup of this name, which an earlier object ordered.
-    Found(Facts),
+    Found(Box<TaskStoreBackupStatus>),
     /// The name is taken in the bucket, but not by a backup of this store.
     Taken(String),
-}
-
-/// What a backup's manifest says.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Facts {
-    pub lineage: Lineage,
-    pub log_id: LogId,
-    pub taken_at: Timestamp,
-    pub member: MemberId,
-    pub bytes: u64,
-    pub tasks: u64,
-    pub state_hash: String,
-    pub checksum: String,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -171,6 +164,22 @@ pub struct Shipped {
     pub from: Option<Timestamp>,
 }
 
+impl Backups {
+    /// Returns the backups that have neither completed nor failed, oldest first.
+    pub fn open(&self) -> Vec<&Backup> {
+        let mut open = Vec::from_iter(self.objects.values().filter(|one| one.is_open()));
+        open.sort_by_key(|one| (one.created, &one.name));
+        open
+    }
+}
+
+impl Orders {
+    /// Returns the last news of the member that was told to ship the log.
+    pub fn shipped(&self) -> Option<&Shipped> {
+        self.shipping.as_ref()?.news()
+    }
+}
+
 impl Backup {
     pub fn is_open(&self) -> bool {
         self.life == Life::Present && !self.status.phase.is_final()
@@ -183,8 +192,7 @@ impl Ask {
         Self {
             about,
             member,
-            failures: 0,
-            refused: Vec::new(),
+            tries: Tries::default(),
         }
     }
 }
@@ -196,7 +204,23 @@ impl Order<Shipped> {
     }
 }
 
+/// Returns the last order of a kind, if it has this subject.
+pub fn given<'a, T>(last: &'a Option<Order<T>>, about: &About) -> Option<&'a Order<T>> {
+    last.as_ref().filter(|order| order.ask.about == *about)
+}
+
 impl<T> Order<T> {
+    /// Returns the tries of an order that its member has refused for good.
+    pub fn refused(&self) -> Tries {
+        let mut refused = self.ask.tries.refused.clone();
+        refused.retain(|member| *member != self.ask.member);
+        refused.push(self.ask.member);
+        Tries {
+            failures: 0,
+            refused,
+        }
+    }
+
     pub fn news(&self) -> Option<&T> {
         match &self.heard {
             Heard::News(news) => Some(news),

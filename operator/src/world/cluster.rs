@@ -1,7 +1,10 @@
 //! What a cluster object says of itself.
 
-use crds::TaskStoreCluster;
+use std::sync::LazyLock;
+
+use crds::job::Job;
 use crds::status::Identity;
+use crds::{TaskStoreCluster, TaskStoreClusterStatus};
 
 /// Namespace and name of a cluster object.
 pub type Key = (String, String);
@@ -23,7 +26,23 @@ pub fn uid(cluster: &TaskStoreCluster) -> &str {
     cluster.metadata.uid.as_deref().unwrap_or_default()
 }
 
+/// Whether the operator may change anything: the cluster is neither paused nor being deleted.
+pub fn is_looked_after(cluster: &TaskStoreCluster) -> bool {
+    !cluster.spec.paused && cluster.metadata.deletion_timestamp.is_none()
+}
+
+/// Returns the status of a cluster, or an empty one.
+pub fn recorded(cluster: &TaskStoreCluster) -> &TaskStoreClusterStatus {
+    static EMPTY: LazyLock<TaskStoreClusterStatus> = LazyLock::new(Default::default);
+    cluster.status.as_ref().unwrap_or(&EMPTY)
+}
+
 /// Returns the recorded identity of the cluster's store.
 pub fn identity(cluster: &TaskStoreCluster) -> Option<&Identity> {
-    cluster.status.as_ref()?.identity.as_ref()
+    recorded(cluster).identity.as_ref()
+}
+
+/// Returns the recorded job in flight.
+pub fn job(cluster: &TaskStoreCluster) -> Option<&Job> {
+    Some(&recorded(cluster).operation.as_ref()?.job)
 }

@@ -1,10 +1,10 @@
 //! What members report about themselves and, while they lead, about the others.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crds::MemberId;
 use crds::destination::Lineage;
-use crds::status::{Health, LogId, Restored};
+use crds::status::{Health, LogId, Membership, Restored};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Link {
@@ -21,7 +21,7 @@ pub enum Link {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     pub link: Link,
-    /// Boxed to save memory: there are thousands of members, and the leader reports on most of them.
+    /// The box saves memory: there are thousands of members, and the leader reports on most of them.
     pub report: Option<Box<Report>>,
 }
 
@@ -50,12 +50,10 @@ pub enum Phase {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
     pub phase: Phase,
-    pub cluster_id: String,
     pub member: MemberId,
     pub volume_uid: String,
     pub version: String,
     pub initialized: bool,
-    pub ready: bool,
     /// Why the member refuses its own disk. Empty if it does not.
     pub damage: String,
     pub raft: Option<Raft>,
@@ -74,6 +72,11 @@ pub struct Report {
 }
 
 impl Report {
+    /// Whether the member finds nothing on its disk but its own stamp.
+    pub fn is_empty(&self) -> bool {
+        matches!(self.phase, Phase::Blank | Phase::Empty) && !self.initialized
+    }
+
     /// Whether a rewrite or a restore is done: the volume holds a store whose only voter is this member, and
     /// the store does not run yet.
     pub fn begins_alone(&self, member: MemberId) -> bool {
@@ -109,7 +112,10 @@ pub struct Raft {
     pub leads: bool,
     pub leader: Option<MemberId>,
     pub membership: Membership,
-    pub peers: BTreeMap<MemberId, Peer>,
+    /// Whether the member knows that `membership` is committed.
+    pub is_committed: bool,
+    /// `CaughtUp`, `Lagging`, `Unreachable` or `Unknown`: a leader knows nothing of the disk.
+    pub peers: BTreeMap<MemberId, Health>,
     /// Where the member's log ends. Absent while the member leads a quorum, because load moves it then.
     pub reach: Option<Reach>,
     /// Feature level that the store runs at.
@@ -125,57 +131,4 @@ pub struct Reach {
     pub last: LogId,
     /// Last index that is known to be committed. Acknowledged entries may have higher indexes.
     pub committed_index: u64,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Membership {
-    pub log_id: LogId,
-    pub voters: BTreeSet<MemberId>,
-    pub outgoing: BTreeSet<MemberId>,
-    pub learners: BTreeSet<MemberId>,
-    pub is_committed: bool,
-}
-
-impl Membership {
-    pub fn contains(&self, member: MemberId) -> bool {
-        self.voters.contains(&member)
-            || self.outgoing.contains(&member)
-            || self.learners.contains(&member)
-    }
-
-    pub fn is_joint(&self) -> bool {
-        !self.outgoing.is_empty()
-    }
-
-    /// Returns all members, each once, ordered by id.
-    pub fn members(&self) -> BTreeSet<MemberId> {
-        let halves = [&self.voters, &self.outgoing, &self.learners];
-        halves.into_iter().flatten().copied().collect()
-    }
-
-    pub fn to_status(&self) -> crds::status::Membership {
-        crds::status::Membership {
-            voters: self.voters.iter().copied().collect(),
-            learners: self.learners.iter().copied().collect(),
-            joint: self.outgoing.iter().copied().collect(),
-            log_id: self.log_id,
-        }
-    }
-
-    pub fn from_status(recorded: &crds::status::Membership) -> Self {
-        Self {
-            log_id: recorded.log_id,
-            voters: recorded.voters.iter().copied().collect(),
-            outgoing: recorded.joint.iter().copied().collect(),
-            learners: recorded.learners.iter().copied().collect(),
-            is_committed: true,
-        }
-    }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Peer {
-    /// `CaughtUp`, `Lagging`, `Unreachable` or `Unknown`: a leader knows nothing of the disk.
-    pub health: Health,
-    pub ready: bool,
 }

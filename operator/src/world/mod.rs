@@ -20,23 +20,26 @@ mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crds::status::{Identity, LogId, Operation};
-use crds::{MemberId, TaskStoreCluster, Violation};
+use crds::job::{Job, Ordered};
+use crds::status::{Identity, LogId};
+use crds::{MemberId, TaskStoreCluster, TaskStoreClusterStatus, Violation};
 
 pub use backups::{Backups, DrillPod};
 pub use budget::Budget;
-pub use cluster::{Key, cluster_name, identity, key, namespace, uid};
+pub use cluster::{
+    Key, cluster_name, identity, is_looked_after, job, key, namespace, recorded, uid,
+};
 pub use credentials::{Authority, ClientSecret, Credentials};
 pub use lives::{AUTHORITY_LIFE, Lives};
-pub use member::{Filled, Link, Member, Membership, Peer, Phase, Raft, Reach, Report};
+pub use member::{Filled, Link, Member, Phase, Raft, Reach, Report};
 pub use object::{Drift, Life, Object, Owner, Refused, Seen};
 pub use pod::{Access, App, Pod, PodPhase, Start, Trouble};
 pub use quorum::{Guard, Leader};
 pub use reading::Reading;
 pub use restore::{InPlace, Restore, RestoreOrder};
-pub use rules::{Issuer, Rules, Signer, Told, audiences, unknown_keys};
+pub use rules::{Issuer, Signer, Told, audiences, unknown_keys};
 pub use volume::{Volume, VolumeState};
-pub use words::{clock, list, short};
+pub use words::{clock, digest, list, short};
 
 /// Everything known of one cluster at one moment.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -57,7 +60,8 @@ pub struct Observed {
     /// and none if it cannot be watched.
     pub published: Option<Vec<String>>,
     pub credentials: Credentials,
-    pub rules: Rules,
+    pub signer: Signer,
+    pub answers: Answers,
     pub members: BTreeMap<MemberId, Member>,
     /// Nodes that have pods of this cluster and are about to be emptied: they are cordoned, or tainted for their
     /// removal. Empty where the operator may not watch nodes.
@@ -70,10 +74,6 @@ pub struct Observed {
     /// A node that has none of the cluster's pods and would accept one. Set only while two of the pods share
     /// a node, and only where the operator may watch nodes.
     pub free_node: Option<String>,
-    /// Volumes that the API server has refused to enlarge, with the size in bytes.
-    pub refused_growth: BTreeMap<MemberId, Refused<u64>>,
-    /// The last drill pod that the API server has refused, with its `Drill::about`.
-    pub refused_drill: Option<Refused<String>>,
     /// State of the TaskStoreRestore that the cluster begins with. None for other clusters, and after the
     /// restore.
     pub restore: Option<Restore>,
@@ -86,6 +86,17 @@ pub struct Observed {
     /// Lifetimes of certificates.
     pub lives: Lives,
     pub backups: Backups,
+}
+
+/// Answers to this process, which no watch reports. If one is lost, its request is sent once more.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Answers {
+    /// Volumes that the API server has refused to enlarge, with the size in bytes.
+    pub refused_growth: BTreeMap<MemberId, Refused<u64>>,
+    /// The last drill pod that the API server has refused, with its `Drill::about`.
+    pub refused_drill: Option<Refused<String>>,
+    /// The rules of access that the store was last told.
+    pub told_rules: Option<Told>,
 }
 
 impl Observed {
@@ -122,6 +133,20 @@ impl Observed {
         self.pods.values().find(|pod| pod.member == member)
     }
 
+    /// Returns the member's pod, unless it is being deleted.
+    pub fn present_pod(&self, member: MemberId) -> Option<&Pod> {
+        self.pod_of(member).filter(|pod| pod.life == Life::Present)
+    }
+
+    /// Returns the pods that are not being deleted.
+    pub fn present_pods(&self) -> impl Iterator<Item = &Pod> {
+        self.pods.values().filter(|pod| pod.life == Life::Present)
+    }
+
+    pub fn node_of(&self, member: MemberId) -> Option<&String> {
+        self.pod_of(member)?.node.as_ref()
+    }
+
     /// Whether the member's pod runs, is Ready and stays.
     pub fn is_ready(&self, member: MemberId) -> bool {
         let pod = self.pod_of(member);
@@ -137,23 +162,22 @@ impl Observed {
 
     /// Whether the node of a member is about to be emptied.
     pub fn must_move(&self, member: MemberId) -> bool {
-        let node = self.pod_of(member).and_then(|pod| pod.node.as_ref());
+        let node = self.node_of(member);
         node.is_some_and(|node| self.leaving_nodes.contains(node))
     }
 
     /// Returns what the first member of a restored store fills its volume with.
     pub fn restore_order(&self, cluster: &TaskStoreCluster) -> Option<&RestoreOrder> {
-        if let Some(Restore::Ordered(order)) = &self.restore {
-            return Some(order);
+        match (&self.restore, job(cluster)) {
+            (Some(Restore::Ordered(order)), _) => Some(order),
+            (_, Some(Job::RestoreInPlace(step))) => self.order_of(step.ordered())?.order.as_ref(),
+            _ => None,
         }
-        let operation = cluster.status.as_ref()?.operation.as_ref()?;
-        self.order_of(operation)?.order.as_ref()
     }
 
-    /// Returns the restore in place that an operation carries out, unless its object is deleted or has ended.
-    pub fn order_of(&self, operation: &Operation) -> Option<&InPlace> {
-        let uid = operation.ordered_by()?;
-        self.in_place.iter().find(|order| order.uid == uid)
+    /// Returns the restore in place that a job carries out, unless its object is deleted or has ended.
+    pub fn order_of(&self, job: &Ordered) -> Option<&InPlace> {
+        self.in_place.iter().find(|it| it.uid == job.restore_uid)
     }
 
     /// Returns the number of pods with the voter label, by which the disruption budget selects its pods.
@@ -179,20 +203,22 @@ impl Observed {
 
     /// Returns a member's own report, if its status stream is open.
     pub fn report_of(&self, member: MemberId) -> Option<&Report> {
-        self.members
-            .get(&member)
-            .filter(|member| member.link == Link::Connected)
-            .and_then(|member| member.report.as_deref())
+        let known = self.members.get(&member)?;
+        known
+            .report
+            .as_deref()
+            .filter(|_| known.link == Link::Connected)
+    }
+
+    pub fn phase_of(&self, member: MemberId) -> Option<Phase> {
+        Some(self.report_of(member)?.phase)
     }
 
     /// Returns the leader: of all members that claim to lead, the one with the highest term. It counts only
     /// if it reaches a quorum, and if its configuration is committed and not older than the recorded one.
     /// Leaders of an older incarnation do not count.
-    pub fn leader(
-        &self,
-        identity: Option<&Identity>,
-        recorded: Option<&crds::status::Membership>,
-    ) -> Option<Leader<'_>> {
+    pub fn leader(&self, status: &TaskStoreClusterStatus) -> Option<Leader<'_>> {
+        let (identity, recorded) = (status.identity.as_ref(), status.membership.as_ref());
         let recorded = recorded.map_or(LogId::default(), |known| known.log_id);
         self.members
             .keys()
@@ -200,7 +226,7 @@ impl Observed {
             .filter_map(|id| {
                 let report = self.report_of(*id)?;
                 let raft = report.raft.as_ref().filter(|raft| raft.leads)?;
-                let is_current = raft.membership.is_committed && raft.membership.log_id >= recorded;
+                let is_current = raft.is_committed && raft.membership.log_id >= recorded;
                 is_current.then_some(Leader { id: *id, raft })
             })
             .max_by_key(|leader| leader.raft.term)

@@ -14,7 +14,7 @@ pub enum Owner {
     Nobody,
 }
 
-/// A member's pod or volume as it was seen. What changes it is refused if the object has moved since.
+/// A member's pod or volume as it was seen. A change is refused if the object has moved since.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seen {
     pub member: MemberId,
@@ -47,7 +47,7 @@ pub enum Drift {
 /// A request that the API server has refused. If this is lost, the request is refused once more.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused<T> {
-    /// What was asked for.
+    /// The size or the drill that the request was for.
     pub about: T,
     /// The API server's message.
     pub words: String,

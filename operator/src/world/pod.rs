@@ -30,7 +30,7 @@ pub enum Start {
     Rewrite {
         from: MemberId,
     },
-    /// Like `Rewrite`, for the disk of any former member, whatever its cluster and its claim were.
+    /// The member takes over the disk of any former member, whatever its cluster and its claim were.
     RewriteAny,
 }
 

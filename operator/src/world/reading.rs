@@ -8,6 +8,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::object::Life;
 use super::pod::Pod;
+use super::words::digest;
 
 /// How long Secrets may be missing before the operator notices, if nothing else changes.
 const READ_EVERY: SignedDuration = SignedDuration::from_mins(10);
@@ -23,7 +24,7 @@ const PODS_START_IN: SignedDuration = SignedDuration::from_secs(20);
 pub struct Reading {
     at: Timestamp,
     /// Hash of what people can change of the cluster object.
-    cluster: [u8; 32],
+    cluster: String,
     published: Option<Vec<String>>,
     /// UIDs of the pods that should be Ready by now and are not.
     unready: BTreeSet<String>,
@@ -41,15 +42,13 @@ impl Reading {
         now: Timestamp,
     ) -> Self {
         let meta = &cluster.metadata;
-        let ours = (&meta.generation, &meta.labels, &meta.annotations);
-        let text = serde_json::to_vec(&ours).expect("text and a number are always valid JSON");
         let is_unready = |pod: &&Pod| {
             pod.life == Life::Present && !pod.ready && pod.created + PODS_START_IN <= now
         };
         let unready = pods.into_iter().filter(is_unready);
         Self {
             at: now,
-            cluster: blake3::hash(&text).into(),
+            cluster: digest(&(&meta.generation, &meta.labels, &meta.annotations)),
             published: published.cloned(),
             unready: unready.map(|pod| pod.uid.clone()).collect(),
             has_news: false,

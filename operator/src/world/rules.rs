@@ -14,13 +14,6 @@ const READ_EVERY: SignedDuration = SignedDuration::from_hours(1);
 /// How often it is asked while a member meets a key that it has not shown, or while it does not answer.
 const READ_OFTEN: SignedDuration = SignedDuration::from_mins(1);
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Rules {
-    pub signer: Signer,
-    /// What the store was last told. If this is lost, it is told once more.
-    pub told: Option<Told>,
-}
-
 /// What the API server last said about the issuer of the ServiceAccounts' tokens.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Signer {

@@ -1,4 +1,4 @@
-//! Short forms of members and times, for people.
+//! Writes members, times and values in short forms.
 
 use crds::MemberId;
 use jiff::Timestamp;
@@ -12,11 +12,13 @@ pub fn short(member: MemberId) -> String {
 }
 
 pub fn list<'a>(members: impl IntoIterator<Item = &'a MemberId>) -> String {
-    members
-        .into_iter()
-        .map(|member| short(*member))
-        .collect::<Vec<_>>()
-        .join(",")
+    Vec::from_iter(members.into_iter().copied().map(short)).join(",")
+}
+
+/// Returns 16 hex digits that stand for a value. Status and pods record them, so they must stay the same.
+pub fn digest(value: &impl serde::Serialize) -> String {
+    let text = serde_json::to_vec(value).expect("our values are always valid JSON");
+    blake3::hash(&text).to_hex()[..16].to_owned()
 }
 
 /// Writes a time to the second, in UTC. A finer one would change status more often.

@@ -235,7 +235,7 @@ impl Server {
         Arc::new(world::server::context(router).await)
     }
 
-    fn cached<K: DeserializeOwned, P: OfCluster + From<K>>(&self, kind: &str) -> Cache<P> {
+    fn cached<K: DeserializeOwned + OfCluster, P: Clone + From<K>>(&self, kind: &str) -> Cache<P> {
         let objects = self.objects.lock().unwrap();
         let found = objects
             .iter()

@@ -545,7 +545,7 @@ fn random_run(seed: u64) -> (usize, usize) {
     );
     let words = format!("{:#?} {:#?}", world.summary(), world.waits());
     assert!(
-        config.learners.is_empty() && config.outgoing.is_empty(),
+        config.learners.is_empty() && config.joint.is_empty(),
         "seed {seed}: {config:?} {words}"
     );
     let present = |pod: &&operator::world::Pod| pod.life == Life::Present;

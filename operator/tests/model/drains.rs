@@ -117,7 +117,7 @@ fn drained_after(change: &Change, passes: usize, on_drain: OnDrain) {
     assert_eq!(world.waits(), Vec::<String>::new());
     let config = world.raft.config.as_ref().expect("it serves");
     assert_eq!(config.voters.len() as i32, change.to);
-    assert!(config.learners.is_empty() && config.outgoing.is_empty());
+    assert!(config.learners.is_empty() && config.joint.is_empty());
     assert!(config.voters.iter().all(|voter| world.serves(*voter)));
     assert_eq!(world.objects.pods.len(), config.voters.len());
     let seen = world.look().expect("there is a cluster");

@@ -210,15 +210,17 @@ fn a_store_that_serves_does_not_go_back_further_than_it_was_told_to() {
 fn an_operation_names_its_order_and_one_of_an_earlier_operator_goes_on() {
     for is_earlier in [false, true] {
         let mut world = going_back(3);
-        let mut status = world.cluster.clone().unwrap().status.unwrap();
-        let operation = status.operation.as_mut().expect("it has begun");
-        let (uid, new) = (world.restores[0].uid.clone(), operation.members[0]);
-        assert_eq!(operation.restore_uid.as_ref(), Some(&uid));
+        let mut status = serde_json::json!(world.cluster.clone().unwrap().status);
+        let (stored, uid) = (&mut status["operation"], world.restores[0].uid.clone());
+        let new = crds::MemberId(stored["members"][0].as_u64().expect("it has begun"));
+        assert_eq!(stored["restoreUid"], uid);
         match is_earlier {
-            true => (operation.id, operation.restore_uid) = (format!("restore-{uid}"), None),
-            false => operation.id = "any".into(),
+            true => {
+                (stored["id"], stored["restoreUid"]) = (format!("restore-{uid}").into(), ().into())
+            }
+            false => stored["id"] = "any".into(),
         }
-        world.write_status(status);
+        world.write_status(serde_json::from_value(status).expect("a status"));
         world.run();
         assert_eq!(phase(&world), RestorePhase::Completed);
         assert!(voters(&world).contains(&new), "it was not begun anew");

@@ -138,20 +138,20 @@ async fn what_members_said_after_the_look_at_them_is_waited_for() {
     let first = reconcile(cluster.clone(), context.clone(), caches.clone()).await;
     first.unwrap();
     let (members, facts) = (context.members.known(&key), Credentials::default());
-    let observed = observe(
-        &context.client,
-        &caches,
-        &cluster,
+    let known = operator::world::Observed {
         members,
-        facts,
-        "taskstore:1",
-    );
+        credentials: facts,
+        default_image: "taskstore:1".into(),
+        ..Default::default()
+    };
+    let observed = observe(&context.client, &caches, &cluster, known);
     let observed = observed.await.unwrap();
     while context.members.is_opening(&key) {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     for was_opening in [true, false] {
-        let waits = listens_first(&context, &cluster, &observed, &key, was_opening).await;
+        let scope = operator::apply::Scope::new(&context, &cluster, &observed);
+        let waits = listens_first(&scope, was_opening).await;
         assert_eq!(waits, was_opening);
     }
 }

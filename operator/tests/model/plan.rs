@@ -3,7 +3,8 @@
 use crate::world::{self, World, m};
 use crds::cluster::VolumePolicy;
 use crds::conditions::get;
-use crds::status::{Health, OperationKind, Step};
+use crds::job::{Job, JoinStep, RolloutStep};
+use crds::status::{Health, OperationKind};
 use crds::{ConditionType, MemberId, TaskStoreCluster};
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
@@ -184,7 +185,7 @@ fn one_that_is_elected_half_way_through_its_removal_hands_over_before_it_goes() 
     world.edit(|cluster| cluster.spec.replicas = 3);
     change_half(&mut world);
     let config = world.raft.config.clone().unwrap();
-    let victim = *config.outgoing.difference(&config.voters).next().unwrap();
+    let victim = *config.joint.difference(&config.voters).next().unwrap();
     world.raft.leader = Some(victim);
     world.raft.term += 1;
 
@@ -209,12 +210,12 @@ fn after_an_hour_of(health: Health) -> Option<OperationKind> {
             .as_mut()
             .and_then(|report| report.raft.as_mut());
         let peers = &mut raft.expect("it has a configuration").peers;
-        peers.get_mut(&m(2)).expect("it is a peer").health = health;
+        *peers.get_mut(&m(2)).expect("it is a peer") = health;
         world.pass(&seen, usize::MAX);
         world.tick(3600);
     }
     let status = world.cluster.and_then(|cluster| cluster.status);
-    Some(status?.operation?.kind)
+    Some(status?.operation?.job.kind())
 }
 
 #[test]
@@ -276,10 +277,7 @@ fn without_a_leader_nobody_is_lost_and_the_time_begins_anew_with_its_word() {
     let seen = world.look().expect("there is a cluster");
     let operation = world.think(&seen).progress.operation;
     let operation = operation.expect("its time is up");
-    assert_eq!(
-        (operation.kind, operation.replaces),
-        (OperationKind::Replace, Some(m(2)))
-    );
+    assert_eq!(operation.job, Job::Replace(m(2), JoinStep::Reserve));
 }
 
 #[test]
@@ -314,7 +312,7 @@ fn the_unhealthy_leave_first_in_a_scale_in() {
     let seen = world.look().unwrap();
     let operation = world.think(&seen).progress.operation.expect("it begins");
     assert_eq!(
-        operation.members,
+        operation.job.fields().members,
         vec![m(1), m(2)],
         "the unhealthy go first"
     );
@@ -336,6 +334,8 @@ fn the_youngest_of_the_most_crowded_zone_goes_first() {
             .progress
             .operation
             .expect("it begins")
+            .job
+            .fields()
             .members,
         vec![m(4), m(5)]
     );
@@ -355,7 +355,7 @@ fn the_youngest_is_the_one_with_the_highest_number() {
     world.edit(|cluster| cluster.spec.replicas = 5);
     let seen = world.look().unwrap();
     let operation = world.think(&seen).progress.operation.expect("it begins");
-    assert_eq!(operation.members, vec![m(10), m(11)]);
+    assert_eq!(operation.job.fields().members, vec![m(10), m(11)]);
 }
 
 #[test]
@@ -392,7 +392,7 @@ fn a_leader_that_reaches_no_quorum_is_not_believed() {
         .as_mut()
         .unwrap();
     for peer in report.raft.as_mut().unwrap().peers.values_mut() {
-        peer.health = Health::Unreachable;
+        *peer = Health::Unreachable;
     }
     let plan = world.think(&seen);
     assert_eq!(
@@ -610,10 +610,7 @@ fn a_member_takes_its_turn_only_when_that_is_recorded_and_the_budget_closed() {
     world.edit(|cluster| cluster.spec.image = Some("taskstore:2".into()));
     let seen = world.look().unwrap();
     let operation = world.think(&seen).progress.operation.expect("it begins");
-    assert_eq!(
-        (operation.kind, operation.step, operation.members),
-        (OperationKind::Rollout, Step::CloseBudget, vec![m(2)])
-    );
+    assert_eq!(operation.job, Job::Rollout(RolloutStep::CloseBudget(m(2))));
     world.pass(&seen, usize::MAX);
     let (actions, waiting) = decided_step(&world);
     assert!(!actions.iter().any(is_change), "{actions:?}");
@@ -643,7 +640,10 @@ fn a_member_that_hangs_is_changed_although_nobody_leads() {
     world.raft.leader = None;
     let mut seen = world.look().unwrap();
     let wanted = world.think(&seen).progress.operation;
-    assert_eq!(wanted.map(|operation| operation.members), Some(vec![m(1)]));
+    assert_eq!(
+        wanted.map(|operation| operation.job.fields().members),
+        Some(vec![m(1)])
+    );
     // Without reports, the operator does not know who leads.
     seen.1.members.clear();
     assert_eq!(world.think(&seen).progress.operation, None);

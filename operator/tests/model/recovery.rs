@@ -39,7 +39,9 @@ fn offer(world: &World) -> Option<RecoveryOffer> {
 fn operation(world: &World) -> Option<(OperationKind, Step)> {
     let cluster = world.cluster.as_ref().expect("there is a cluster");
     let operation = cluster.status.clone().unwrap_or_default().operation;
-    operation.map(|known| (known.kind, known.step))
+    operation
+        .map(|known| known.job.fields())
+        .map(|job| (job.kind, job.step))
 }
 
 /// Runs a turn and one pass.
@@ -132,10 +134,7 @@ fn a_cut_off_leader_is_a_survivor_like_any_other() {
         .and_then(|report| report.raft.as_mut());
     let raft = raft.expect("it runs");
     raft.leads = true;
-    let silent = operator::world::Peer {
-        health: Health::Unreachable,
-        ready: false,
-    };
+    let silent = Health::Unreachable;
     raft.peers = BTreeMap::from([(m(2), silent), (m(3), silent)]);
     let planned = plan(&cluster, &observed, world.now);
     assert_eq!(

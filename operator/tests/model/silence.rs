@@ -20,7 +20,7 @@ use serde_json::json;
 
 use crate::world;
 
-/// A silent connection is given up so many times sooner than by an operator.
+/// The factor by which this test gives up a silent connection sooner than an operator.
 const FASTER: u32 = 50;
 /// What takes longer hangs.
 const LIMIT: Duration = Duration::from_secs(20);

@@ -92,21 +92,26 @@ fn likeness(world: &World) -> Vec<String> {
         account,
         budget,
         credentials,
-        rules,
+        signer,
+        answers:
+            operator::world::Answers {
+                refused_growth,
+                told_rules,
+                // Existing backups stay, whatever the spec says now.
+                refused_drill: _,
+            },
         // These fields repeat what the pods show.
         members: _,
         leaving_nodes: _,
         old_nodes: _,
         has_zones: _,
         free_node: _,
-        refused_growth,
         restore,
         in_place,
         drill,
         default_image,
         lives,
         // Existing backups stay, whatever the spec says now.
-        refused_drill: _,
         backups: _,
         // The CA differs between any two clusters.
         published: _,
@@ -117,7 +122,7 @@ fn likeness(world: &World) -> Vec<String> {
             "refused {refused_growth:?} restore {restore:?} {in_place:?} {lives:?} drill {}",
             drill.is_some()
         ),
-        format!("image {default_image}, rules {rules:?}"),
+        format!("image {default_image}, rules {signer:?} {told_rules:?}"),
         format!("{} ship the log", world.bucket.shippers.len()),
         format!("{:?}", credentials.client_secret),
         format!("{:?}", credentials.clients_ca),
@@ -142,7 +147,7 @@ fn likeness(world: &World) -> Vec<String> {
         (
             count(&config.voters),
             count(&config.learners),
-            count(&config.outgoing),
+            count(&config.joint),
         )
     });
     lines.push(format!(

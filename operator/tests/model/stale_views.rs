@@ -8,7 +8,7 @@ fn facts(world: &World) -> impl PartialEq + std::fmt::Debug + use<> {
     let mut objects = world.objects.clone();
     objects.credentials = Default::default();
     objects.backups.orders = Default::default();
-    objects.refused_growth.clear();
+    objects.answers.refused_growth.clear();
     let members = (
         world.raft.clone(),
         world.disks.clone(),

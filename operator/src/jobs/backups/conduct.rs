@@ -1,29 +1,25 @@
 //! Carries out one backup of a cluster at a time. A member writes it. If that fails, another member writes it under the
 //! same name. The backup fails once every member has refused it for good.
 
-use crds::MemberId;
 use crds::backup::{BackupPhase, TaskStoreBackupStatus};
 use crds::status::is_over;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::actions::BackupAction;
-use crate::jobs::backups::destination::refused;
-use crate::jobs::backups::scope::{Scope, failed, nobody, note, open, retry, waiting};
+use crate::jobs::backups::scope::{Scope, failed, nobody, note, retry, waiting};
 use crate::jobs::draft::Draft;
 use crate::jobs::reports::Standing;
-use crate::world::backups::{About, Backup, Facts, Heard, Order, Writing};
+use crate::world::backups::{About, Backup, Heard, Order, Tries, Writing, given};
 use crate::world::{clock, short};
 
 pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>, standing: &Standing) {
-    let mut open = open(draft).into_iter();
+    let mut open = draft.observed.backups.open().into_iter();
     let Some(first) = open.next() else { return };
     for later in open {
         let words = format!("waits for the backup {}", first.name);
         note(draft, later, waiting(later, words));
     }
-    let observed = draft.observed;
-    let order = observed.backups.orders.backup.as_ref();
-    match order.filter(|order| order.ask.about == about(scope, first)) {
+    match given(&draft.orders().backup, &about(scope, first)) {
         Some(order) => follow(draft, scope, first, order),
         None => begin(draft, scope, first, standing),
     }
@@ -44,7 +40,7 @@ fn refusal(scope: &Scope<'_>, backup: &Backup, words: &str) -> TaskStoreBackupSt
 
 fn begin(draft: &mut Draft<'_>, scope: &Scope<'_>, backup: &Backup, standing: &Standing) {
     let status = match standing {
-        Standing::Accepted => return ask(draft, scope, backup, 0, Vec::new()),
+        Standing::Accepted => return ask(draft, scope, backup, Tries::default()),
         Standing::Unchecked(words) | Standing::Unavailable(words) => {
             let words = format!("the destination is not yet accepted: {words}");
             waiting(backup, words)
@@ -53,10 +49,10 @@ fn begin(draft: &mut Draft<'_>, scope: &Scope<'_>, backup: &Backup, standing: &S
         Standing::Refused { words, at } if is_over(backup.created, *at) => {
             refusal(scope, backup, words)
         }
-        Standing::Refused { .. } => waiting(
-            backup,
-            "waits for a member to look at the destination again",
-        ),
+        Standing::Refused { .. } => {
+            let words = "waits for a member to look at the destination again";
+            waiting(backup, words)
+        }
     };
     note(draft, backup, status);
 }
@@ -68,7 +64,10 @@ fn follow(draft: &mut Draft<'_>, scope: &Scope<'_>, backup: &Backup, order: &Ord
         Heard::News(Writing::UnderWay { phase, percent }) => TaskStoreBackupStatus {
             phase: *phase,
             // After a failed try, people still read why it failed, because this one may fail for the same reason.
-            message: before.message.clone().filter(|_| order.ask.failures > 0),
+            message: before
+                .message
+                .clone()
+                .filter(|_| order.ask.tries.failures > 0),
             destination: Some(scope.policy.destination.clone()),
             member: Some(order.ask.member),
             progress_percent: Some(*percent),
@@ -79,17 +78,17 @@ fn follow(draft: &mut Draft<'_>, scope: &Scope<'_>, backup: &Backup, order: &Ord
         Heard::News(Writing::Done(facts)) => completed(draft, scope, backup, facts),
         Heard::News(Writing::Found(facts)) => found(completed(draft, scope, backup, facts)),
         Heard::Failed(failure) if failure.is_final => {
-            let refused = refused(order);
-            if scope.able(draft).iter().any(|one| !refused.contains(one)) {
-                return ask(draft, scope, backup, 0, refused);
+            let (tries, able) = (order.refused(), scope.able(draft));
+            if able.iter().any(|one| !tries.refused.contains(one)) {
+                return ask(draft, scope, backup, tries);
             }
             // Somebody may have taken the right away, so the destination is checked again before the next backup.
             draft.note_backup(|known| known.accepted = None);
             refusal(scope, backup, &failure.words)
         }
         Heard::Failed(failure) => {
-            if let Some(failures) = retry(draft, order, failure) {
-                return ask(draft, scope, backup, failures, order.ask.refused.clone());
+            if let Some(tries) = retry(draft, order, failure) {
+                return ask(draft, scope, backup, tries);
             }
             let (member, words) = (short(order.ask.member), &failure.words);
             waiting(backup, format!("{member}: {words}; it is tried again"))
@@ -98,14 +97,8 @@ fn follow(draft: &mut Draft<'_>, scope: &Scope<'_>, backup: &Backup, order: &Ord
     note(draft, backup, status);
 }
 
-fn ask(
-    draft: &mut Draft<'_>,
-    scope: &Scope<'_>,
-    backup: &Backup,
-    failures: u32,
-    refused: Vec<MemberId>,
-) {
-    let Some(ask) = scope.ask(draft, about(scope, backup), failures, refused) else {
+fn ask(draft: &mut Draft<'_>, scope: &Scope<'_>, backup: &Backup, tries: Tries) {
+    let Some(ask) = scope.ask(draft, about(scope, backup), tries) else {
         return note(draft, backup, waiting(backup, nobody(draft)));
     };
     draft.act(BackupAction::Order {
@@ -117,8 +110,7 @@ fn ask(
 
 /// Returns name and checksum of the newest backup in the same folder.
 fn previous(draft: &Draft<'_>, scope: &Scope<'_>) -> Option<(String, String)> {
-    let objects = draft.observed.backups.objects.values();
-    let here = objects.filter(|backup| scope.is_here(backup));
+    let here = scope.here(draft.observed).into_iter();
     let newest = here.max_by_key(|backup| backup.status.log_id.map(|id| id.index))?;
     Some((newest.name.clone(), newest.status.checksum.clone()?))
 }
@@ -127,28 +119,17 @@ fn completed(
     draft: &Draft<'_>,
     scope: &Scope<'_>,
     backup: &Backup,
-    facts: &Facts,
+    facts: &TaskStoreBackupStatus,
 ) -> TaskStoreBackupStatus {
-    let count = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
     let started_at = backup.status.started_at.clone().unwrap_or(Time(draft.now));
     TaskStoreBackupStatus {
         phase: BackupPhase::Completed,
-        message: None,
         destination: Some(scope.policy.destination.clone()),
-        lineage: Some(facts.lineage.clone()),
-        member: Some(facts.member),
-        log_id: Some(facts.log_id),
-        taken_at: Some(Time(facts.taken_at)),
-        bytes: Some(count(facts.bytes)),
-        progress_percent: None,
-        verified_at: None,
-        tasks: Some(count(facts.tasks)),
-        state_hash: Some(facts.state_hash.clone()).filter(|hash| !hash.is_empty()),
-        checksum: Some(facts.checksum.clone()),
         duration_seconds: Some(draft.now.duration_since(started_at.0).as_secs().max(0)),
         started_at: Some(started_at),
         completed_at: Some(Time(draft.now)),
-        ..backup.status.clone()
+        conditions: backup.status.conditions.clone(),
+        ..facts.clone()
     }
 }
 

@@ -6,10 +6,10 @@ use crds::status::is_over;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::actions::BackupAction;
-use crate::jobs::backups::scope::{Scope, nobody, open, retry};
+use crate::jobs::backups::scope::{Scope, nobody, retry};
 use crate::jobs::draft::Draft;
 use crate::jobs::reports::Standing;
-use crate::world::backups::{About, Ask, Backup, Heard, Order, Verdict};
+use crate::world::backups::{About, Ask, Backup, Heard, Order, Tries, Verdict, given};
 
 /// Interval between two checks of a destination that refuses us: no watch reports that a right was granted.
 const LOOK_AGAIN: SignedDuration = SignedDuration::from_mins(1);
@@ -22,16 +22,15 @@ pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>) -> Standing {
         return Standing::Accepted;
     }
     let about = About::Rights(scope.place.clone());
-    let known = draft.observed.backups.orders.check.as_ref();
-    let Some(order) = known.filter(|order| order.ask.about == about) else {
-        return look(draft, scope, 0, Vec::new());
+    let Some(order) = given(&draft.orders().check, &about) else {
+        return look(draft, scope, Tries::default());
     };
     match &order.heard {
         Heard::Nothing => Standing::Unchecked("a member looks at the destination".into()),
         Heard::News(verdict) => match &verdict.lacks {
             // The check passed before a backup failed for good, so it says nothing about the rights of today.
             None if is_older(draft, order.given) => {
-                look(draft, scope, 0, Vec::new());
+                look(draft, scope, Tries::default());
                 Standing::Unchecked("a member looks at the destination again".into())
             }
             None => {
@@ -47,8 +46,8 @@ pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>) -> Standing {
             refuse(draft, scope, order, failure.words.clone(), failure.at)
         }
         Heard::Failed(failure) => {
-            if let Some(failures) = retry(draft, order, failure) {
-                look(draft, scope, failures, order.ask.refused.clone());
+            if let Some(tries) = retry(draft, order, failure) {
+                look(draft, scope, tries);
             }
             Standing::Unavailable(failure.words.clone())
         }
@@ -65,50 +64,36 @@ fn refuse(
     at: Timestamp,
 ) -> Standing {
     let able = scope.able(draft);
-    let mut refused = refused(order);
-    refused.retain(|member| able.contains(member));
-    if refused.len() < able.len() {
-        look(draft, scope, 0, refused);
+    let mut tries = order.refused();
+    tries.refused.retain(|member| able.contains(member));
+    if tries.refused.len() < able.len() {
+        look(draft, scope, tries);
         return Standing::Unchecked("another member looks at the destination".into());
     }
     // A user who asks for a backup now may have repaired the destination just before.
     let is_later = |backup: &&Backup| !is_over(backup.created, order.given);
-    let asked = open(draft).into_iter().rfind(is_later);
+    let asked = draft.observed.backups.open().into_iter().rfind(is_later);
     if let Some(backup) = asked {
         // Kubernetes stores whole seconds, so it is unknown whether a backup or a check in the same second came first.
         if order.given < backup.created || draft.has_come(backup.created + SECOND) {
-            look(draft, scope, 0, Vec::new());
+            look(draft, scope, Tries::default());
         }
     } else if draft.has_come(at + LOOK_AGAIN) {
-        look(draft, scope, 0, refused.into_iter().skip(1).collect());
+        tries.refused = tries.refused.into_iter().skip(1).collect();
+        look(draft, scope, tries);
     }
     Standing::Refused { words, at }
 }
 
-/// Returns the members that have refused this order for good, including the one that holds it now.
-pub fn refused<T>(order: &Order<T>) -> Vec<MemberId> {
-    let mut refused = order.ask.refused.clone();
-    refused.retain(|member| *member != order.ask.member);
-    refused.push(order.ask.member);
-    refused
-}
-
 /// Whether a backup has failed for good after the destination was looked at.
 fn is_older(draft: &Draft<'_>, looked: Timestamp) -> bool {
-    let order = draft.observed.backups.orders.backup.as_ref();
-    let failure = order.and_then(|order| order.failure());
+    let failure = draft.orders().backup.as_ref().and_then(Order::failure);
     failure.is_some_and(|failure| failure.is_final && failure.at >= looked)
 }
 
 /// Asks the next member to check the destination.
-fn look(
-    draft: &mut Draft<'_>,
-    scope: &Scope<'_>,
-    failures: u32,
-    refused: Vec<MemberId>,
-) -> Standing {
-    let about = About::Rights(scope.place.clone());
-    let Some(ask) = scope.ask(draft, about, failures, refused) else {
+fn look(draft: &mut Draft<'_>, scope: &Scope<'_>, tries: Tries) -> Standing {
+    let Some(ask) = scope.ask(draft, About::Rights(scope.place.clone()), tries) else {
         return Standing::Unchecked(nobody(draft).into());
     };
     draft.act(BackupAction::CheckDestination(ask));
@@ -125,10 +110,8 @@ pub fn incarnation_max(draft: &mut Draft<'_>, member: MemberId, nonce: &str) -> 
     };
     let (place, nonce) = (scope.place, nonce.to_owned());
     let about = About::Incarnations { place, nonce };
-    let known = draft.observed.backups.orders.check.as_ref();
-    let Some(order) = known.filter(|order| order.ask.about == about) else {
-        let ask = Ask::first(about, member);
-        draft.act(BackupAction::CheckDestination(ask));
+    let Some(order) = given(&draft.orders().check, &about) else {
+        draft.act(BackupAction::CheckDestination(Ask::first(about, member)));
         return None;
     };
     match &order.heard {

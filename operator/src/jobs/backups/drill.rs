@@ -9,7 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::actions::{Action, BackupAction};
-use crate::jobs::backups::scope::{Scope, note, open};
+use crate::jobs::backups::scope::{Scope, note};
 use crate::jobs::draft::Draft;
 use crate::jobs::reports::{Said, no, unknown, yes};
 use crate::world::backups::{Backup, Heard, interrupted};
@@ -73,10 +73,9 @@ fn lacks(draft: &Draft<'_>, scope: &Scope<'_>, pod: &DrillPod, drill: &Drill) ->
     let restored = restored.log_id;
     let was_there = |backup: &&Backup| {
         let completed = backup.status.completed_at.as_ref();
-        scope.is_here(backup) && completed.is_some_and(|at| is_over(at.0, pod.created))
+        completed.is_some_and(|at| is_over(at.0, pod.created))
     };
-    let objects = draft.observed.backups.objects.values();
-    let there = objects.filter(was_there);
+    let there = scope.here(draft.observed).into_iter().filter(was_there);
     let newest = there.max_by_key(|backup| backup.status.log_id)?;
     (newest.status.log_id > Some(restored)).then(|| {
         format!(
@@ -136,26 +135,26 @@ fn never_started(draft: &mut Draft<'_>, pod: &DrillPod) -> Option<Drill> {
 }
 
 fn delete(draft: &mut Draft<'_>, pod: &DrillPod) {
-    draft.act(BackupAction::DeleteDrill {
-        uid: pod.uid.clone(),
-    });
+    let uid = pod.uid.clone();
+    if pod.life == Life::Present {
+        draft.act(BackupAction::DeleteDrill { uid });
+    }
 }
 
 fn begin(draft: &mut Draft<'_>, scope: &Scope<'_>) {
     let observed = draft.observed;
-    let mut objects = observed.backups.objects.values();
     // A shipped log follows a backup, which may have no object.
     let shipped_to = scope.shipped(observed).and_then(|news| news.to);
-    let is_any = shipped_to.is_some() || objects.any(|backup| scope.is_here(backup));
+    let is_any = shipped_to.is_some() || !scope.here(observed).is_empty();
     let prune = observed.backups.orders.prune.as_ref();
     // A drill might read what a prune deletes. The answer to the prune wakes us.
     let mut actions = draft.plan.actions.iter();
     let is_pruning = prune.is_some_and(|order| order.heard == Heard::Nothing)
         || actions.any(|action| matches!(action, Action::Backup(BackupAction::Prune(..))));
-    if !is_any || is_pruning || !open(draft).is_empty() {
+    if !is_any || is_pruning || !observed.backups.open().is_empty() {
         return;
     }
-    if let Some(refused) = &observed.refused_drill {
+    if let Some(refused) = &observed.answers.refused_drill {
         let drill = interrupted(refused.at, &scope.place, Some(refused.words.clone()));
         let last = draft.plan.backup().last_drill;
         let is_news = last.is_none_or(|last| last.ended_at < drill.ended_at);
@@ -177,7 +176,7 @@ fn begin(draft: &mut Draft<'_>, scope: &Scope<'_>) {
             lineage: scope.lineage.clone(),
             shipped_to,
         });
-        // Only the answer to our request reports a refusal, no watch does.
+        // No watch reports a refusal of the pod.
         draft.wake_at(draft.now + LOOK_AGAIN);
     }
 }
@@ -234,8 +233,7 @@ fn shown(drill: &Drill) -> String {
 
 /// Ends the drill of a cluster that is no longer backed up.
 pub fn unwanted(draft: &mut Draft<'_>) {
-    let pod = draft.observed.drill.as_ref();
-    if let Some(pod) = pod.filter(|pod| pod.life == Life::Present) {
+    if let Some(pod) = &draft.observed.drill {
         delete(draft, pod);
     }
 }

@@ -19,10 +19,11 @@ mod shipper;
 mod shipping;
 
 use crds::TaskStoreCluster;
-use crds::status::{BackupStatus, OperationKind};
+use crds::job::Job;
+use crds::status::BackupStatus;
 use crds::validate::obstacles_to_backups;
 
-use crate::jobs::backups::scope::{GRACE, Scope, failed, note, open, waiting};
+use crate::jobs::backups::scope::{GRACE, Scope, failed, note, waiting};
 use crate::jobs::draft::Draft;
 use crate::jobs::reports::{Readiness, Standing};
 use crate::world::backups::Order;
@@ -40,7 +41,7 @@ pub fn plan(draft: &mut Draft<'_>) {
     conduct::plan(draft, &scope, &standing);
     let is_accepted = standing == Standing::Accepted;
     // A restore in place reads backups that retention might delete, so neither retention nor a drill runs beside it.
-    let goes_back = draft.is_operation(OperationKind::RestoreInPlace);
+    let goes_back = matches!(draft.job(), Some(Job::RestoreInPlace(_)));
     if is_accepted {
         schedule::plan(draft, &scope);
     }
@@ -50,8 +51,7 @@ pub fn plan(draft: &mut Draft<'_>) {
     let unshipped = shipping::plan(draft, &scope, is_accepted);
     drill::plan(draft, &scope, is_accepted && !goes_back);
     let verified = drill::verified(draft, &scope);
-    let pruned = draft.observed.backups.orders.prune.as_ref();
-    let pruned = pruned.and_then(Order::news);
+    let pruned = draft.orders().prune.as_ref().and_then(Order::news);
     draft.plan.backup_ready = Some(Readiness {
         invalid,
         standing,
@@ -76,8 +76,7 @@ fn invalid(cluster: &TaskStoreCluster) -> (Option<String>, bool) {
         true => "nothing is backed up",
         false => "no backup is made on schedule",
     };
-    let words = format!("{what}: {}: {}", first.field, first.message);
-    (Some(words), is_all)
+    (Some(format!("{what}: {first}")), is_all)
 }
 
 /// Ends what was begun, in a cluster that is no longer backed up.
@@ -88,7 +87,7 @@ fn unwanted(draft: &mut Draft<'_>) {
         draft.note_backup(|known| *known = BackupStatus::default());
     }
     let words = "the cluster's spec.backup names no destination";
-    for backup in open(draft) {
+    for backup in draft.observed.backups.open() {
         let status = match draft.has_come(backup.created + GRACE) {
             true => failed(backup, words),
             false => waiting(backup, words),
@@ -99,7 +98,7 @@ fn unwanted(draft: &mut Draft<'_>) {
 
 /// Tells open backups that a sleeping cluster begins nothing.
 pub fn put_off(draft: &mut Draft<'_>) {
-    for backup in open(draft) {
+    for backup in draft.observed.backups.open() {
         let words = "waits until spec.hibernated of the cluster is taken back";
         note(draft, backup, waiting(backup, words));
     }

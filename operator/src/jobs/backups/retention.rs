@@ -9,29 +9,27 @@ use crds::status::DrillOutcome;
 use jiff::SignedDuration;
 
 use crate::actions::BackupAction;
-use crate::jobs::backups::scope::{Scope, open, retry};
+use crate::jobs::backups::scope::{Scope, retry};
 use crate::jobs::draft::Draft;
-use crate::world::backups::{About, Backup, Heard, Order, Pruned};
+use crate::world::backups::{About, Backup, Heard, Order, Pruned, Tries};
 use crate::world::{Life, cluster_name};
 
 /// Number of failed runs of a schedule that are kept for people to read.
 const FAILED_KEPT: usize = 3;
 /// Interval between two looks at a restore elsewhere, because no watch reports its end.
 const RESTORE_LOOK: SignedDuration = SignedDuration::from_mins(5);
-/// Only the bucket knows of a restore in another Kubernetes, and it is asked less often.
+/// Interval between two prunes during a restore in another Kubernetes, which only the bucket knows of.
 const PUT_OFF: SignedDuration = SignedDuration::from_hours(1);
 
 /// Orders a prune after each backup, after a change of the retention, and once in the life of an operator.
 pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>) {
-    let observed = draft.observed;
-    let here = observed.backups.objects.values();
-    let here: Vec<&Backup> = here.filter(|backup| scope.is_here(backup)).collect();
-    if here.is_empty() || !open(draft).is_empty() {
+    let here = scope.here(draft.observed);
+    if here.is_empty() || !draft.observed.backups.open().is_empty() {
         return;
     }
-    let order = observed.backups.orders.prune.as_ref();
+    let order = draft.orders().prune.as_ref();
     let Some(order) = order.filter(|order| covers(order, scope, &here)) else {
-        return ask(draft, scope, &here, 0);
+        return ask(draft, scope, &here, Tries::default());
     };
     match &order.heard {
         Heard::Nothing => {}
@@ -47,12 +45,12 @@ pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>) {
             }
             forget_failed(draft, scope);
             if pruned.is_put_off && draft.has_come(order.given + PUT_OFF) {
-                ask(draft, scope, &here, 0);
+                ask(draft, scope, &here, Tries::default());
             }
         }
         Heard::Failed(failure) => {
-            if let Some(failures) = retry(draft, order, failure) {
-                ask(draft, scope, &here, failures);
+            if let Some(tries) = retry(draft, order, failure) {
+                ask(draft, scope, &here, tries);
             }
         }
     }
@@ -68,7 +66,7 @@ fn covers(order: &Order<Pruned>, scope: &Scope<'_>, here: &[&Backup]) -> bool {
     is_as_before && here.iter().all(|backup| known.contains(&backup.uid))
 }
 
-fn ask(draft: &mut Draft<'_>, scope: &Scope<'_>, here: &[&Backup], failures: u32) {
+fn ask(draft: &mut Draft<'_>, scope: &Scope<'_>, here: &[&Backup], tries: Tries) {
     if draft.observed.drill.is_some() {
         // The drill reads backups that a prune might delete. Its end wakes us.
         return;
@@ -89,7 +87,7 @@ fn ask(draft: &mut Draft<'_>, scope: &Scope<'_>, here: &[&Backup], failures: u32
         keep: scope.policy.keep.clone(),
         known: here.iter().map(|backup| backup.uid.clone()).collect(),
     };
-    if let Some(ask) = scope.ask(draft, about, failures, Vec::new()) {
+    if let Some(ask) = scope.ask(draft, about, tries) {
         draft.act(BackupAction::Prune(ask, in_use));
     }
 }

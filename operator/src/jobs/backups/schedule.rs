@@ -7,7 +7,7 @@ use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::actions::BackupAction;
-use crate::jobs::backups::scope::{Scope, open};
+use crate::jobs::backups::scope::Scope;
 use crate::jobs::draft::Draft;
 use crate::world::backups::Backup;
 use crate::world::cluster_name;
@@ -28,7 +28,7 @@ pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>) {
     let last = made.max(recorded).unwrap_or(draft.now);
     draft.note_backup(|known| known.scheduled_up_to = Some(Time(last)));
     // The end of the backup under way wakes us.
-    if scope.policy.suspend || !open(draft).is_empty() {
+    if scope.policy.suspend || !draft.observed.backups.open().is_empty() {
         return;
     }
     // Backups in another destination or of another incarnation do not count for this folder. Neither do the failed ones

@@ -10,8 +10,8 @@ use jiff::SignedDuration;
 
 use crate::actions::BackupAction;
 use crate::jobs::draft::Draft;
-use crate::world::backups::{About, Ask, Backup, Failure, Order, Shipped};
-use crate::world::{Access, Observed, Start};
+use crate::world::backups::{About, Ask, Backup, Failure, Order, Shipped, Tries};
+use crate::world::{Access, Observed, Start, digest};
 
 /// An object may be applied shortly before the one that it names.
 pub const GRACE: SignedDuration = SignedDuration::from_mins(1);
@@ -33,16 +33,12 @@ impl<'a> Scope<'a> {
     /// Returns none if the spec asks for no backups.
     pub fn of(cluster: &'a TaskStoreCluster, identity: &Identity) -> Option<Self> {
         let policy = cluster.spec.backup.as_ref()?;
-        let lineage = Lineage {
-            cluster_id: identity.cluster_id.clone(),
-            incarnation: identity.incarnation,
-        };
-        let text = serde_json::to_vec(&(&policy.destination, &lineage));
-        let text = text.expect("names and numbers are always valid JSON");
+        let lineage = identity.lineage();
+        let place = digest(&(&policy.destination, &lineage));
         Some(Self {
             policy,
             lineage,
-            place: blake3::hash(&text).to_hex()[..16].to_owned(),
+            place,
         })
     }
 
@@ -50,6 +46,12 @@ impl<'a> Scope<'a> {
     pub fn shipped<'o>(&self, observed: &'o Observed) -> Option<&'o Shipped> {
         let order = observed.backups.orders.shipping.as_ref()?;
         order.news().filter(|_| order.is_to(&self.place))
+    }
+
+    /// Returns the complete backups in the folder that this cluster writes to.
+    pub fn here<'o>(&self, observed: &'o Observed) -> Vec<&'o Backup> {
+        let objects = observed.backups.objects.values();
+        objects.filter(|backup| self.is_here(backup)).collect()
     }
 
     /// Whether a backup is in the bucket and the folder that this cluster writes to.
@@ -72,7 +74,7 @@ impl<'a> Scope<'a> {
         let Some(leader) = draft.leader else {
             return Vec::new();
         };
-        let mut able: Vec<_> = leader.raft.membership.voters.iter().copied().collect();
+        let mut able: Vec<_> = leader.voters().iter().copied().collect();
         able.retain(|voter| leader.is_caught_up(*voter) && self.has_access(draft, *voter));
         able.sort_by_key(|member| *member == leader.id);
         able
@@ -87,32 +89,17 @@ impl<'a> Scope<'a> {
 
     /// Returns an order for the next member that can carry it out: another one after each failure, and none of those
     /// that have refused it.
-    pub fn ask(
-        &self,
-        draft: &Draft<'_>,
-        about: About,
-        failures: u32,
-        refused: Vec<MemberId>,
-    ) -> Option<Ask> {
+    pub fn ask(&self, draft: &Draft<'_>, about: About, tries: Tries) -> Option<Ask> {
         let mut able = self.able(draft);
-        able.retain(|member| !refused.contains(member));
-        let turn = usize::try_from(failures).unwrap_or(0);
+        able.retain(|member| !tries.refused.contains(member));
+        let turn = usize::try_from(tries.failures).unwrap_or(0);
         let member = able[turn.checked_rem(able.len())?];
         Some(Ask {
             about,
             member,
-            failures,
-            refused,
+            tries,
         })
     }
-}
-
-/// Returns the backups that have neither completed nor failed, oldest first.
-pub fn open<'a>(draft: &Draft<'a>) -> Vec<&'a Backup> {
-    let objects = draft.observed.backups.objects.values();
-    let mut open: Vec<&Backup> = objects.filter(|one| one.is_open()).collect();
-    open.sort_by_key(|one| (one.created, &one.name));
-    open
 }
 
 pub fn note(draft: &mut Draft<'_>, backup: &Backup, mut status: TaskStoreBackupStatus) {
@@ -156,14 +143,14 @@ pub fn nobody(draft: &Draft<'_>) -> &'static str {
 pub fn failures<T>(order: &Order<T>, failure: &Failure) -> u32 {
     match failure.at.duration_since(order.given) > IN_A_ROW {
         true => 1,
-        false => order.ask.failures.saturating_add(1),
+        false => order.ask.tries.failures.saturating_add(1),
     }
 }
 
-/// Returns the number of failures in a row if the next try is due. If not, the plan wakes then.
-pub fn retry<T>(draft: &mut Draft<'_>, order: &Order<T>, failure: &Failure) -> Option<u32> {
-    let failures = failures(order, failure);
+/// Returns the tries so far if the next one is due. If not, the plan wakes then.
+pub fn retry<T>(draft: &mut Draft<'_>, order: &Order<T>, failure: &Failure) -> Option<Tries> {
+    let (failures, refused) = (failures(order, failure), order.ask.tries.refused.clone());
     let doubled = RETRY_MIN.saturating_mul(1 << failures.saturating_sub(1).min(16));
     let next = failure.at + doubled.min(RETRY_MAX);
-    draft.has_come(next).then_some(failures)
+    draft.has_come(next).then_some(Tries { failures, refused })
 }

@@ -25,7 +25,7 @@ pub fn chosen(draft: &mut Draft<'_>, scope: &Scope<'_>) -> Option<MemberId> {
     let stays = |member: &MemberId| {
         let can_other =
             |other: &MemberId| other != member && *other != leader.id && !unable.contains(other);
-        leader.raft.membership.voters.contains(member)
+        leader.voters().contains(member)
             && leader.is_alive(*member)
             && scope.has_access(draft, *member)
             && (*member != leader.id && !is_behind || !able.iter().any(can_other))
@@ -48,11 +48,11 @@ pub fn chosen(draft: &mut Draft<'_>, scope: &Scope<'_>) -> Option<MemberId> {
 /// Returns the members that failed to ship the log there, as far as this process knows, in the order in which they
 /// tried.
 pub fn unable(draft: &mut Draft<'_>, scope: &Scope<'_>) -> Vec<MemberId> {
-    let order = draft.observed.backups.orders.shipping.as_ref();
+    let order = draft.orders().shipping.as_ref();
     let Some(order) = order.filter(|order| order.is_to(&scope.place)) else {
         return Vec::new();
     };
-    let mut unable = order.ask.refused.clone();
+    let mut unable = order.ask.tries.refused.clone();
     if !unable.is_empty() && draft.has_come(order.given + ASK_AGAIN) {
         unable.remove(0);
     }
@@ -64,7 +64,7 @@ pub fn unable(draft: &mut Draft<'_>, scope: &Scope<'_>) -> Vec<MemberId> {
 
 /// Returns what a member has reported since it was told to ship the log.
 fn news<'a>(draft: &Draft<'a>, member: MemberId) -> Option<(&'a Order<Shipped>, &'a Shipped)> {
-    let order = draft.observed.backups.orders.shipping.as_ref()?;
+    let order = draft.orders().shipping.as_ref()?;
     let news = order.news().filter(|_| order.ask.member == member)?;
     Some((order, news))
 }

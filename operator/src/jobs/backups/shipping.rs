@@ -1,7 +1,7 @@
 //! Has one member ship the log. Status names the member before it gets the order, so that a later operator continues
 //! with the same one.
 
-use crds::conditions::get;
+use crds::conditions::message;
 use crds::{ConditionType, Reason};
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -10,7 +10,7 @@ use crate::actions::BackupAction;
 use crate::jobs::backups::scope::{Scope, failures, nobody, retry};
 use crate::jobs::backups::shipper;
 use crate::jobs::draft::Draft;
-use crate::world::backups::{About, Ask, Heard, Order, Shipped};
+use crate::world::backups::{About, Ask, Heard, Order, Shipped, Tries, given};
 use crate::world::short;
 
 /// Interval after which the order is given again. A member that was cut off when another replaced it ships until then.
@@ -37,40 +37,39 @@ pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>, is_accepted: bool) -> Opti
         draft.note_backup(|known| known.shipper = Some(member));
         return said(draft);
     }
-    let last = draft.observed.backups.orders.shipping.as_ref();
+    let last = &draft.orders().shipping;
     let bound = scope.policy.bytes_per_second_max.as_ref();
     let about = About::Log {
         place: scope.place.clone(),
         bytes_per_second_max: bound.map(|bound| bound.0.clone()),
     };
-    let known = last.filter(|order| order.ask.about == about && order.ask.member == member);
+    let known = given(last, &about).filter(|order| order.ask.member == member);
     let (due, words) = match known {
         Some(order) => follow(draft, order),
-        None => (Some(0), said(draft)),
+        None => (Some(Tries::default()), said(draft)),
     };
-    if let Some(failures) = due {
-        let mut refused = shipper::unable(draft, scope);
-        if refused.contains(&member) {
+    if let Some(mut tries) = due {
+        tries.refused = shipper::unable(draft, scope);
+        if tries.refused.contains(&member) {
             // No member could ship, so each gets another turn.
-            refused.clear();
+            tries.refused.clear();
         }
-        let before = last.filter(|last| last.ask.about != About::NoLog);
-        let before = before.map(|last| last.ask.member);
-        draft.act(BackupAction::Ship {
-            ask: Ask {
-                about,
-                member,
-                failures,
-                refused,
-            },
-            instead_of: before.filter(|before| *before != member),
-        });
+        let before = last.as_ref().filter(|last| last.ask.about != About::NoLog);
+        let instead_of = before
+            .map(|last| last.ask.member)
+            .filter(|it| *it != member);
+        let ask = Ask {
+            about,
+            member,
+            tries,
+        };
+        draft.act(BackupAction::Ship { ask, instead_of });
     }
     words
 }
 
-/// Returns the number of failures before if the order is due again, and why the log is not shipped.
-fn follow(draft: &mut Draft<'_>, order: &Order<Shipped>) -> (Option<u32>, Option<String>) {
+/// Returns the tries so far if the order is due again, and why the log is not shipped.
+fn follow(draft: &mut Draft<'_>, order: &Order<Shipped>) -> (Option<Tries>, Option<String>) {
     let member = short(order.ask.member);
     let words = match &order.heard {
         Heard::Nothing => said(draft),
@@ -94,7 +93,8 @@ fn follow(draft: &mut Draft<'_>, order: &Order<Shipped>) -> (Option<u32>, Option
                 return (None, said(draft));
             }
             draft.note_backup(|known| known.unshipped_since = None);
-            return (draft.has_come(order.given + REPEAT).then_some(0), None);
+            let is_due = draft.has_come(order.given + REPEAT);
+            return (is_due.then(Tries::default), None);
         }
         Heard::Failed(failure) => {
             // A member that restarts is back in a moment.
@@ -110,8 +110,8 @@ fn follow(draft: &mut Draft<'_>, order: &Order<Shipped>) -> (Option<u32>, Option
 /// Returns the last reason why the log is not shipped. The reason stands until a member ships the log.
 fn said(draft: &Draft<'_>) -> Option<String> {
     draft.plan.backup().unshipped_since?;
-    let said = get(&draft.recorded.conditions, ConditionType::BackupReady)?;
-    (said.reason == Reason::LogNotShipped.as_str()).then(|| said.message.clone())
+    let said = &draft.recorded.conditions;
+    message(said, ConditionType::BackupReady, Reason::LogNotShipped).map(str::to_owned)
 }
 
 /// Tells the shipping member to stop, and then records that none ships.
@@ -121,21 +121,18 @@ pub fn stop(draft: &mut Draft<'_>) {
         return;
     };
     let pod = draft.observed.pod_of(member);
-    let order = draft.observed.backups.orders.shipping.as_ref();
-    let order = order.filter(|last| last.ask.about == About::NoLog && last.ask.member == member);
+    let order = given(&draft.orders().shipping, &About::NoLog);
+    let order = order.filter(|last| last.ask.member == member);
     let has_stopped = order.is_some_and(|order| order.news().is_some());
     if has_stopped || !pod.is_some_and(|pod| pod.runs()) {
         return draft.note_backup(|known| known.shipper = None);
     }
-    let due = match order.map(|order| (order, order.failure())) {
-        None => Some(0),
-        Some((order, Some(failure))) => retry(draft, order, failure),
-        Some((_, None)) => None,
+    let due = match order {
+        None => Some(Tries::default()),
+        Some(order) => order.failure().and_then(|it| retry(draft, order, it)),
     };
-    if let Some(failures) = due {
-        draft.act(BackupAction::StopShipping(Ask {
-            failures,
-            ..Ask::first(About::NoLog, member)
-        }));
+    if let Some(tries) = due {
+        let ask = Ask::first(About::NoLog, member);
+        draft.act(BackupAction::StopShipping(Ask { tries, ..ask }));
     }
 }

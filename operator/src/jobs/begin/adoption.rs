@@ -9,15 +9,14 @@
 use std::collections::BTreeSet;
 
 use crds::MemberId;
-use crds::status::OperationKind;
+use crds::job::{AdoptStep, Job};
 
 use crate::jobs::begin::{bootstrap, claims};
 use crate::jobs::care::healing;
 use crate::jobs::draft::Draft;
 use crate::jobs::roster::Seat;
-use crate::jobs::steps::AdoptStep;
 use crate::jobs::waiting::Waiting;
-use crate::world::{Membership, Phase, Report, Start, quorum};
+use crate::world::{Phase, Report, Start, quorum};
 
 pub fn plan(draft: &mut Draft<'_>, cluster_id: &str, members: &[MemberId]) {
     for member in members {
@@ -65,41 +64,35 @@ fn decide(draft: &mut Draft<'_>, cluster_id: &str, reports: &[(MemberId, &Report
         use Phase::{Blank, Damaged, Removed, Unknown};
         !matches!(report.phase, Damaged | Blank | Unknown | Removed)
     });
-    let found = undamaged.iter().filter_map(|(_, report)| {
-        let membership = &report.raft.as_ref()?.membership;
-        (!membership.voters.is_empty()).then_some(membership)
-    });
-    let found: Vec<&Membership> = found.collect();
+    let found = undamaged.iter().filter_map(|(_, it)| it.raft.as_ref());
+    let found = found.filter(|raft| !raft.membership.voters.is_empty());
+    let committed = found.clone().filter(|raft| raft.is_committed);
+    let committed = committed
+        .map(|raft| &raft.membership)
+        .max_by_key(|it| it.log_id);
+    let newest = found
+        .map(|raft| &raft.membership)
+        .max_by_key(|it| it.log_id);
     let undamaged: BTreeSet<MemberId> = undamaged.iter().map(|(member, _)| *member).collect();
-    let committed = found.iter().filter(|known| known.is_committed);
-    let committed = committed.max_by_key(|known| known.log_id);
-    let newest = found.iter().max_by_key(|known| known.log_id);
     let Some(newest) = newest else {
         first_set(draft, cluster_id, reports);
-        claims::offer(draft, reports);
-        return;
+        return claims::offer(draft, reports);
     };
     let configurations = [committed, Some(newest)].into_iter().flatten();
     let halves = configurations.clone();
-    for half in halves.flat_map(|known| [&known.voters, &known.outgoing]) {
+    for half in halves.flat_map(|known| [&known.voters, &known.joint]) {
         let present = half.intersection(&undamaged).count();
         let needed = quorum::needed(half.len());
         if !half.is_empty() && present < needed {
-            let voters = half.iter().copied().collect();
-            draft.wait(Waiting::AdoptionQuorum {
-                present,
-                needed,
-                voters,
-            });
-            claims::offer(draft, reports);
-            return;
+            draft.wait(Waiting::AdoptionQuorum(half.clone(), present, needed));
+            return claims::offer(draft, reports);
         }
     }
     let set: BTreeSet<MemberId> = configurations.flat_map(|known| known.members()).collect();
     let founders: Vec<MemberId> = set.intersection(&undamaged).copied().collect();
-    draft.begin(OperationKind::Adopt, AdoptStep::Start, founders.clone());
+    draft.begin(Job::Adopt(AdoptStep::Start(founders.clone())));
     draft.note_identity(cluster_id, founders, true);
-    draft.plan.progress.membership = Some(committed.unwrap_or(newest).to_status());
+    draft.plan.progress.membership = Some(committed.unwrap_or(newest).clone());
 }
 
 /// Continues a bootstrap that never reached `initialize`: its volumes are stamped but hold no configuration.
@@ -111,9 +104,7 @@ fn first_set(draft: &mut Draft<'_>, cluster_id: &str, reports: &[(MemberId, &Rep
         // member that never started.
         return draft.wait(Waiting::Damaged(*member, report.damage.clone()));
     }
-    let untouched = reports.iter().all(|(_, report)| {
-        matches!(report.phase, Phase::Empty | Phase::Blank) && !report.initialized
-    });
+    let untouched = reports.iter().all(|(_, report)| report.is_empty());
     if !untouched || reports.len() != draft.replicas() {
         return draft.wait(Waiting::NothingToAdopt);
     }

@@ -2,22 +2,17 @@
 //! A retry uses the same set.
 
 use crds::MemberId;
-use crds::status::OperationKind;
+use crds::job::{BootstrapStep, Job};
 
 use crate::actions::{MemberAction, VolumeAction};
 use crate::jobs::care::access;
 use crate::jobs::draft::Draft;
-use crate::jobs::steps::BootstrapStep;
 use crate::jobs::waiting::Waiting;
 use crate::world::{Phase, VolumeState};
 
 /// Decides the first voters of a store.
 pub fn begin(draft: &mut Draft<'_>, cluster_id: &str, founders: Vec<MemberId>) {
-    draft.begin(
-        OperationKind::Bootstrap,
-        BootstrapStep::Format,
-        founders.clone(),
-    );
+    draft.begin(Job::Bootstrap(BootstrapStep::Format(founders.clone())));
     draft.note_identity(cluster_id, founders, false);
 }
 
@@ -29,15 +24,13 @@ pub fn plan(draft: &mut Draft<'_>) {
     let founders = &identity.founders;
     let mut reports = founders.iter().filter_map(|it| observed.report_of(*it));
     if reports.any(|report| report.initialized) {
-        if let Some(recorded) = draft.plan.progress.identity.as_mut() {
-            recorded.initialized = true;
-        }
+        draft.note_identity(&identity.cluster_id, founders.clone(), true);
         return draft.wait(Waiting::Initialized);
     }
     if stamp(draft, founders)
         && let Some(first) = founders.first()
     {
-        draft.step(BootstrapStep::Initialize);
+        draft.step(Job::Bootstrap(BootstrapStep::Initialize(founders.clone())));
         access::begin(draft, founders);
         draft.act(MemberAction::Initialize {
             on: *first,
@@ -49,11 +42,11 @@ pub fn plan(draft: &mut Draft<'_>) {
 /// Ends a bootstrap, an adoption, a recovery or a restore once there is a leader and its configuration is not
 /// joint.
 fn end(draft: &mut Draft<'_>) {
-    use OperationKind::{Adopt, Bootstrap, Recover, RecoverClaims, Restore};
-    let begins = [Bootstrap, Adopt, Recover, RecoverClaims, Restore];
-    if !begins.into_iter().any(|kind| draft.is_operation(kind)) {
+    use Job::{Adopt, Bootstrap, Recover, RecoverClaims, Restore};
+    let Some(Bootstrap(_) | Adopt(_) | Recover(_) | RecoverClaims(_) | Restore(_)) = draft.job()
+    else {
         return;
-    }
+    };
     match draft.leader {
         Some(leader) if !leader.raft.membership.is_joint() => {
             draft.plan.progress.recovery = None;
@@ -92,7 +85,7 @@ fn is_stamped(draft: &mut Draft<'_>, member: MemberId, unheard: &mut Vec<MemberI
         Phase::Starting => unheard.push(member),
         // The member may have voted once its volume is labelled, or once `initialize` may have been called. So this
         // blank disk means that its data is lost.
-        Phase::Blank if is_labelled || draft.is_step(BootstrapStep::Initialize) => {
+        Phase::Blank if is_labelled || draft.is_initializing() => {
             draft.wait(Waiting::VolumeLost(member));
         }
         Phase::Blank => draft.act(MemberAction::Format {

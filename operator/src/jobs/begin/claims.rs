@@ -16,13 +16,12 @@
 use std::collections::BTreeSet;
 
 use crds::MemberId;
-use crds::status::OperationKind;
+use crds::job::{ClaimsStep, Heir, Job};
 
 use crate::actions::VolumeAction;
 use crate::jobs::begin::FIRST_INCARNATION;
 use crate::jobs::draft::Draft;
 use crate::jobs::recover::incarnation::{are_read, raise};
-use crate::jobs::steps::RecoverStep;
 use crate::jobs::waiting::Waiting;
 use crate::world::{Phase, Report, Volume, VolumeState, uid};
 
@@ -52,7 +51,7 @@ pub fn take(draft: &mut Draft<'_>) -> bool {
     if !are_read(draft, |_| true) {
         return true;
     }
-    if draft.is_operation(OperationKind::Adopt) {
+    if let Some(Job::Adopt(_)) = draft.job() {
         draft.finish();
     }
     for (number, claim) in (draft.next_number()..).zip(left) {
@@ -83,31 +82,27 @@ pub fn begin(draft: &mut Draft<'_>, reports: &[(MemberId, &Report)]) -> bool {
     if !all.all(|(member, report)| is_taken(*member) && is_refused(report)) {
         return false;
     }
-    let taken: Vec<_> = reports
-        .iter()
-        .filter_map(|(member, report)| {
-            let claim = &observed.volume_of(*member)?.name;
-            named.contains(claim).then_some((*member, *report, claim))
-        })
-        .collect();
-    if taken.is_empty() {
-        return false;
-    }
-    let mut found = Vec::new();
-    for (member, report, claim) in &taken {
+    let (mut found, mut is_any_unusable) = (Vec::new(), false);
+    for (member, report) in reports {
+        let claim = observed
+            .volume_of(*member)
+            .map(|volume| volume.name.clone());
+        let Some(claim) = claim.filter(|claim| named.contains(claim)) else {
+            continue;
+        };
         let reach = report.raft.as_ref().and_then(|raft| raft.reach);
-        match report.stamped.as_ref().zip(reach) {
-            Some((store, reach)) => found.push((store, reach.last, *member)),
-            None => draft.wait(Waiting::ClaimUnusable {
-                claim: (*claim).clone(),
-                what: match report.phase {
-                    Phase::Blank => "it is empty".into(),
-                    _ => report.damage.clone(),
-                },
-            }),
+        if let Some((store, reach)) = report.stamped.as_ref().zip(reach) {
+            found.push((store, reach.last, *member));
+            continue;
         }
+        let what = match report.phase {
+            Phase::Blank => "it is empty".into(),
+            _ => report.damage.clone(),
+        };
+        draft.wait(Waiting::ClaimUnusable { claim, what });
+        is_any_unusable = true;
     }
-    if found.len() < taken.len() {
+    if is_any_unusable {
         return true;
     }
     let stores: BTreeSet<&String> = found.iter().map(|(store, ..)| &store.cluster_id).collect();
@@ -119,21 +114,16 @@ pub fn begin(draft: &mut Draft<'_>, reports: &[(MemberId, &Report)]) -> bool {
     let furthest = found
         .into_iter()
         .max_by_key(|(store, last, member)| (store.incarnation, *last, std::cmp::Reverse(*member)));
-    if let Some((store, _, source)) = furthest {
-        go_on_from(draft, store.incarnation, source);
-    }
-    true
-}
-
-fn go_on_from(draft: &mut Draft<'_>, incarnation: u16, source: MemberId) {
-    let new = draft.next_member(incarnation);
-    let operation = draft.begin(
-        OperationKind::RecoverClaims,
-        RecoverStep::Rewrite,
-        vec![new],
-    );
-    operation.replaces = Some(source);
+    let Some((store, _, source)) = furthest else {
+        return false;
+    };
+    let new = draft.next_member(store.incarnation);
+    draft.begin(Job::RecoverClaims(ClaimsStep::Rewrite(Heir {
+        new,
+        source,
+    })));
     raise(draft, uid(draft.cluster), new);
+    true
 }
 
 /// Says how to go on where an adoption is not possible.

@@ -5,13 +5,11 @@
 //! An id never gets a second volume, so a new member takes the place of the founder. A volume that may hold anything
 //! is set aside and never deleted.
 
-use std::collections::BTreeMap;
-
+use crds::job::{BootstrapStep, Job};
 use crds::{MemberId, quantity};
 
 use crate::actions::{PodAction, PodEnd, VolumeAction};
 use crate::jobs::draft::Draft;
-use crate::jobs::steps::BootstrapStep;
 use crate::resources::volume_claim;
 use crate::world::{Life, Phase, Report, Volume, VolumeState};
 
@@ -20,27 +18,17 @@ const SET_ASIDE_MAX: usize = 7;
 
 pub fn plan(draft: &mut Draft<'_>) {
     let identity = draft.identity;
-    if identity.initialized || !draft.is_step(BootstrapStep::Format) {
+    if !draft.is_formatting() {
         return;
     }
     leave(draft);
-    let mut unfit = identity.founders.clone();
-    unfit.retain(|founder| is_unfit(draft, *founder));
-    let numbers = draft.next_number()..;
-    let heirs = numbers.map(|number| MemberId::new(identity.incarnation, number));
-    let heirs: BTreeMap<MemberId, MemberId> = unfit.into_iter().zip(heirs).collect();
-    let replace = |members: &mut Vec<MemberId>| {
-        for member in members.iter_mut() {
-            *member = heirs.get(member).copied().unwrap_or(*member);
-        }
-        members.sort_unstable();
-    };
-    let progress = &mut draft.plan.progress;
-    if !heirs.is_empty()
-        && let (Some(identity), Some(operation)) = (&mut progress.identity, &mut progress.operation)
-    {
-        replace(&mut identity.founders);
-        replace(&mut operation.members);
+    let mut founders = identity.founders.clone();
+    founders.retain(|founder| !is_unfit(draft, *founder));
+    let numbers = (draft.next_number()..).take(identity.founders.len() - founders.len());
+    founders.extend(numbers.map(|number| MemberId::new(identity.incarnation, number)));
+    if founders != identity.founders {
+        draft.step(Job::Bootstrap(BootstrapStep::Format(founders.clone())));
+        draft.note_identity(&identity.cluster_id, founders, false);
     }
 }
 
@@ -57,14 +45,14 @@ fn is_unfit(draft: &Draft<'_>, founder: MemberId) -> bool {
     if volume.life == Life::Deleting || !draft.is_the_one(volume) {
         return true;
     }
-    let report = draft.observed.report_of(founder);
-    let is_refused = report.is_some_and(|report| report.phase == Phase::Damaged);
+    let phase = draft.observed.phase_of(founder);
+    let is_refused = phase == Some(Phase::Damaged);
     let aside = draft.observed.set_aside(draft.identity);
     if is_refused && volume.state == VolumeState::Unformatted && aside.count() < SET_ASIDE_MAX {
         return true;
     }
     // The member on a volume that exists looks first at what it holds.
-    let is_read = volume.capacity_bytes.is_none() || report.is_some() || draft.is_overdue();
+    let is_read = volume.capacity_bytes.is_none() || phase.is_some() || draft.is_overdue();
     is_read && !is_as_asked(draft, volume)
 }
 
@@ -84,25 +72,17 @@ fn leave(draft: &mut Draft<'_>) {
     let volumes = observed.volumes.values().filter(|it| it.is_in_use());
     for volume in volumes.filter(|it| is_left(it.member, &it.cluster_id)) {
         let report = observed.report_of(volume.member);
-        let is_empty = volume.capacity_bytes.is_none() || report.is_some_and(is_empty);
+        let is_empty = volume.capacity_bytes.is_none() || report.is_some_and(Report::is_empty);
         draft.act(match is_empty {
             true => VolumeAction::GiveUp(volume.seen()),
             false => VolumeAction::Retire(volume.seen(), identity.founders.first().copied()),
         });
     }
-    for pod in observed.pods.values() {
+    for pod in observed.present_pods() {
         let volume = observed.volume_of(pod.member);
-        if is_left(pod.member, &pod.cluster_id)
-            && pod.life == Life::Present
-            && !volume.is_some_and(Volume::is_in_use)
-        {
+        if is_left(pod.member, &pod.cluster_id) && !volume.is_some_and(Volume::is_in_use) {
             draft.withdraw_certificate(pod.member);
             draft.act(PodAction::Delete(pod.seen(), PodEnd::GivenUp));
         }
     }
-}
-
-/// Whether the member finds nothing on its disk but its own stamp.
-fn is_empty(report: &Report) -> bool {
-    matches!(report.phase, Phase::Blank | Phase::Empty) && !report.initialized
 }

@@ -1,25 +1,25 @@
 //! Decides which store this cluster is. An empty status does not mean a new cluster while a volume with the
 //! cluster's name was ever stamped: backup tools, `kubectl replace --force` and re-creation all lose status.
 //!
-//! What is decided here is recorded before anything else is done.
+//! The decision is recorded before anything else is done.
 
 use std::collections::BTreeSet;
 
 use crds::MemberId;
-use crds::status::OperationKind;
+use crds::job::{AdoptStep, Job};
 
 use crate::jobs::begin::{FIRST_INCARNATION, adoption, bootstrap, claims};
 use crate::jobs::care::{healing, objects};
 use crate::jobs::draft::Draft;
 use crate::jobs::restore;
-use crate::jobs::steps::AdoptStep;
 use crate::jobs::waiting::Waiting;
 use crate::world::{Life, Owner, PodPhase, Restore, Start, Volume, VolumeState, uid};
 
 /// Plans for a cluster without a recorded identity.
 pub fn plan(draft: &mut Draft<'_>) {
-    if wait_for_earlier_objects(draft) {
-        return;
+    let earlier = earlier_objects(draft);
+    if !earlier.is_empty() {
+        return draft.wait(Waiting::EarlierObjects(earlier));
     }
     let mut pods = draft.observed.pods.values();
     let someone_serves = pods.any(|pod| pod.start == Start::Serve && pod.phase != PodPhase::Ended);
@@ -58,10 +58,12 @@ pub fn plan(draft: &mut Draft<'_>) {
         let ids = ids.map(|(id, incarnation)| format!("{id}/{incarnation}"));
         return draft.wait(Waiting::VolumesOfSeveralClusters(ids.collect()));
     }
-    let Some((cluster_id, incarnation)) = ids.pop_first() else {
+    let Some((cluster_id, _)) = ids.pop_first() else {
+        // The id of a new store is the UID of the cluster object, so two operators cannot choose different ones.
+        let first = MemberId::new(FIRST_INCARNATION, draft.next_number());
         return match draft.cluster.spec.restored_by {
             Some(_) => restore::begin(draft),
-            None => found(draft),
+            None => found(draft, uid(draft.cluster), first),
         };
     };
     let mut members: Vec<MemberId> = volumes.iter().map(|volume| volume.member).collect();
@@ -71,33 +73,21 @@ pub fn plan(draft: &mut Draft<'_>) {
         match draft.cluster.spec.restored_by {
             Some(_) => restore::resume(draft, &cluster_id, first),
             // No volume was ever stamped, so no configuration exists anywhere, and the same founders begin again.
-            None => from_number(draft, &cluster_id, incarnation, first.number()),
+            None => found(draft, &cluster_id, first),
         }
     } else if someone_serves {
         ask(draft, &cluster_id);
-    } else if draft.is_operation(OperationKind::Adopt) {
+    } else if let Some(Job::Adopt(_)) = draft.job() {
         objects::plan(draft, &cluster_id);
         adoption::plan(draft, &cluster_id, &members);
     } else {
-        draft.begin(OperationKind::Adopt, AdoptStep::Inspect, members);
+        draft.begin(Job::Adopt(AdoptStep::Inspect(members)));
     }
 }
 
-/// Decides the identity of a new cluster. Its id is the UID of the cluster object, so two operators cannot
-/// choose different ones. Member numbers start above those of all volumes that still carry the cluster's name.
-fn found(draft: &mut Draft<'_>) {
-    from_number(
-        draft,
-        uid(draft.cluster),
-        FIRST_INCARNATION,
-        draft.next_number(),
-    );
-}
-
 /// Begins with as many founders as the spec asks for, numbered from the first one.
-fn from_number(draft: &mut Draft<'_>, cluster_id: &str, incarnation: u16, first: u32) {
-    let count = u32::try_from(draft.replicas()).unwrap_or(1);
-    let founders = (first..first + count).map(|number| MemberId::new(incarnation, number));
+fn found(draft: &mut Draft<'_>, cluster_id: &str, first: MemberId) {
+    let founders = (first.0..).take(draft.replicas()).map(MemberId);
     bootstrap::begin(draft, cluster_id, founders.collect());
 }
 
@@ -105,31 +95,24 @@ fn from_number(draft: &mut Draft<'_>, cluster_id: &str, incarnation: u16, first:
 fn ask(draft: &mut Draft<'_>, cluster_id: &str) {
     let Some(leader) = draft.leader else {
         draft.wait(Waiting::LostStatusWithoutLeader);
-        for pod in draft.observed.pods.values() {
-            if pod.phase == PodPhase::Ended && pod.life == Life::Present {
-                healing::clear(draft, pod);
-            }
+        let pods = draft.observed.present_pods();
+        for pod in pods.filter(|pod| pod.phase == PodPhase::Ended) {
+            healing::clear(draft, pod);
         }
         return objects::plan(draft, cluster_id);
     };
-    let voters = leader.raft.membership.voters.iter().copied();
+    let voters = leader.voters().iter().copied();
     draft.note_identity(cluster_id, voters.collect(), true);
     draft.note_membership();
 }
 
-/// Returns whether pods or volumes of an earlier cluster of this name are still being removed. Nothing is
-/// decided until they are gone.
-fn wait_for_earlier_objects(draft: &mut Draft<'_>) -> bool {
+/// Returns the pods and volumes of an earlier cluster of this name that are still being removed.
+fn earlier_objects(draft: &Draft<'_>) -> Vec<String> {
     let pods = draft.observed.pods.values();
     let pods = pods.filter(|pod| pod.owner == Owner::Other);
     let volumes = draft.observed.volumes.values();
     let volumes = volumes.filter(|it| it.owner == Owner::Other || it.life == Life::Deleting);
     let volumes = volumes.map(|volume| format!("volume {}", volume.name));
     let pods = pods.map(|pod| format!("pod {}", pod.name));
-    let names: Vec<String> = pods.chain(volumes).collect();
-    let found_any = !names.is_empty();
-    if found_any {
-        draft.wait(Waiting::EarlierObjects(names));
-    }
-    found_any
+    pods.chain(volumes).collect()
 }

@@ -5,16 +5,16 @@
 //!
 //! Containers beside members get their token with a pod. Until each of them has one, the store keeps its last rules.
 
-use crds::cluster::TaskStoreClusterSpec;
 use crds::conditions::get;
 use crds::{ConditionType, MemberId};
 use jiff::SignedDuration;
-use serde_json::json;
 
 use crate::actions::MemberAction;
 use crate::jobs::draft::Draft;
 use crate::jobs::reports::Ruled;
-use crate::world::{App, ClientSecret, Issuer, Leader, PodPhase, Signer, audiences, unknown_keys};
+use crate::world::{
+    App, ClientSecret, Leader, Pod, PodPhase, Signer, audiences, digest, unknown_keys,
+};
 
 /// The first feature level at which a store has rules of access.
 const LEVEL: u32 = 5;
@@ -22,7 +22,7 @@ const LEVEL: u32 = 5;
 const LOOK_AGAIN: SignedDuration = SignedDuration::from_secs(20);
 
 pub fn plan(draft: &mut Draft<'_>) {
-    let Some(leader) = draft.leader.filter(|_| draft.identity.initialized) else {
+    let Some(leader) = draft.serving() else {
         return;
     };
     draft.plan.ruled = match draft.cluster.spec.access.is_some() {
@@ -34,27 +34,20 @@ pub fn plan(draft: &mut Draft<'_>) {
 /// Tells founders the rules, so that their store begins with them.
 pub fn begin(draft: &mut Draft<'_>, founders: &[MemberId]) {
     let rules = wanted(draft);
-    for member in founders.iter().filter(|_| rules.is_some()) {
+    for &member in founders.iter().filter(|_| rules.is_some()) {
         let rules = rules.clone();
-        draft.act(MemberAction::SetAccess {
-            member: *member,
-            rules,
-        });
+        draft.act(MemberAction::SetAccess { member, rules });
     }
 }
 
 fn follow(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<Ruled> {
     let observed = draft.observed;
-    let unknown = unknown_keys(&observed.members);
-    if let Some(next) = observed.rules.signer.next(unknown) {
+    if let Some(next) = observed.signer.next(unknown_keys(&observed.members)) {
         draft.wake_at(next);
     }
-    let level = leader.raft.feature_level;
-    if level < LEVEL {
-        return Some(Ruled::TooEarly {
-            level,
-            needed: LEVEL,
-        });
+    let (level, needed) = (leader.raft.feature_level, LEVEL);
+    if level < needed {
+        return Some(Ruled::TooEarly { level, needed });
     }
     let waits_for = without_token(draft, leader);
     if !waits_for.is_empty() {
@@ -65,7 +58,7 @@ fn follow(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<Ruled> {
         // The condition stays as it was until the store has answered.
         return None;
     }
-    let told = observed.rules.told.as_ref();
+    let told = observed.answers.told_rules.as_ref();
     if let Some(words) = told.and_then(|told| told.refused.clone()) {
         return Some(Ruled::Refused(words));
     }
@@ -76,7 +69,7 @@ fn follow(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<Ruled> {
             return Some(Ruled::Tokens(name.clone(), state.clone()));
         }
     }
-    Some(match &observed.rules.signer {
+    Some(match &observed.signer {
         Signer::Unread { why, .. } => Ruled::KeysUnread(why.clone()),
         Signer::Known { .. } | Signer::NotAsked => Ruled::Counts,
     })
@@ -90,13 +83,11 @@ fn without_token(draft: &Draft<'_>, leader: &Leader<'_>) -> Vec<MemberId> {
         let audience = app.audience.as_ref();
         audience.is_none_or(|audience| !audiences.contains(audience))
     };
-    let pods = draft.observed.pods.values();
+    let counts =
+        |pod: &&Pod| pod.phase != PodPhase::Ended && leader.raft.membership.contains(pod.member);
+    let pods = draft.observed.pods.values().filter(counts);
     let pods = pods.filter(|pod| pod.app.as_ref().is_some_and(lacks));
-    let pods = pods.filter(|pod| pod.phase != PodPhase::Ended);
-    let members = pods.map(|pod| pod.member);
-    members
-        .filter(|member| leader.raft.membership.contains(*member))
-        .collect()
+    pods.map(|pod| pod.member).collect()
 }
 
 fn open(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<Ruled> {
@@ -118,21 +109,15 @@ fn tell(draft: &mut Draft<'_>, member: MemberId) {
 }
 
 fn is_told(draft: &Draft<'_>) -> bool {
-    let told = draft.observed.rules.told.as_ref();
+    let told = draft.observed.answers.told_rules.as_ref();
     told.is_some_and(|told| {
         told.incarnation == draft.identity.incarnation && told.rules == wanted(draft)
     })
 }
 
-fn wanted(draft: &Draft<'_>) -> Option<String> {
-    let issuer = draft.observed.rules.signer.issuer();
-    hash(&draft.cluster.spec, issuer)
-}
-
 /// Returns a hash of everything that the store is told. None: it is open.
-fn hash(spec: &TaskStoreClusterSpec, issuer: Option<&Issuer>) -> Option<String> {
-    let access = spec.access.as_ref()?;
-    let issuer = issuer.map(|issuer| (&issuer.url, &issuer.keys));
-    let text = json!([access, issuer]).to_string();
-    Some(blake3::hash(text.as_bytes()).to_hex()[..16].to_owned())
+fn wanted(draft: &Draft<'_>) -> Option<String> {
+    let access = draft.cluster.spec.access.as_ref()?;
+    let issuer = draft.observed.signer.issuer();
+    Some(digest(&(access, issuer.map(|it| (&it.url, &it.keys)))))
 }

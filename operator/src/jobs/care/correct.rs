@@ -2,12 +2,11 @@
 //! always be corrected. `rollout` makes the same changes to pods that run, one at a time.
 
 use crds::MemberId;
-use crds::status::OperationKind;
+use crds::job::{Job, JoinStep};
 
 use crate::actions::{Cost, PodAction};
 use crate::jobs::draft::Draft;
 use crate::jobs::roster::Seat;
-use crate::jobs::steps::{BootstrapStep, ChangeStep};
 use crate::jobs::wanted::Due;
 use crate::world::{Leader, Pod, Start};
 
@@ -15,16 +14,13 @@ use crate::world::{Leader, Pod, Start};
 /// is refused when the pod or the cluster object has moved since.
 pub fn is_idle(draft: &Draft<'_>, pod: &Pod, seat: Seat) -> bool {
     let is_alive = |leader: Leader<'_>| leader.is_alive(pod.member);
-    let never_voted = match seat {
-        // In the next step, `initialize` may have been called.
-        Seat::Voter => !draft.identity.initialized && draft.is_step(BootstrapStep::Format),
-        // The member may vote from the step `Promote` on.
-        Seat::Joining | Seat::Learner => {
-            !pod.ready
-                && (draft.is_operation(OperationKind::ScaleOut)
-                    || draft.is_operation(OperationKind::Replace))
-                && !draft.is_step(ChangeStep::Promote)
+    let never_voted = match (seat, draft.job()) {
+        (Seat::Voter, _) => draft.is_formatting(),
+        // A new member may vote from the step `Promote` on.
+        (_, Some(Job::ScaleOut(step) | Job::Replace(_, step))) => {
+            !pod.ready && !matches!(step, JoinStep::Promote(_))
         }
+        _ => false,
     };
     pod.start == Start::Inspect
         || never_voted
@@ -40,16 +36,14 @@ pub fn ends_volume(draft: &Draft<'_>, member: MemberId, due: Due) -> bool {
 /// replace it.
 pub fn pod(draft: &mut Draft<'_>, pod: &Pod, seat: Seat) -> bool {
     match draft.wanted.due(pod) {
-        Some(Due::Name) => {
-            draft.act(set_image(draft, pod, None, Cost::Nothing));
-            false
-        }
+        Some(Due::Name) => draft.act(set_image(draft, pod, None, Cost::Nothing)),
         Some(due) if is_idle(draft, pod, seat) && !ends_volume(draft, pod.member, due) => {
             draft.act(renew(draft, pod, due, Cost::Nothing));
-            true
+            return true;
         }
-        _ => false,
+        _ => {}
     }
+    false
 }
 
 pub fn renew(draft: &Draft<'_>, pod: &Pod, due: Due, cost: Cost) -> PodAction {

@@ -4,37 +4,32 @@
 //! A member that is alone in its pod is told at once, and hands over by itself. Beside an app it runs until the app has
 //! ended: it would lead on for as long, and may then have no time left to hand over.
 
-use std::collections::BTreeSet;
-
-use crds::MemberId;
-
 use crate::actions::{Action, MemberAction};
 use crate::jobs::change;
 use crate::jobs::draft::Draft;
 use crate::world::{Life, Phase};
 
 pub fn plan(draft: &mut Draft<'_>) {
-    let Some(leader) = draft.leader.filter(|_| draft.identity.initialized) else {
+    let Some(leader) = draft.serving() else {
         return;
     };
     let observed = draft.observed;
     let pod = observed.pod_of(leader.id);
     let outlasts_its_pod = pod.is_some_and(|pod| pod.life == Life::Deleting && pod.app.is_some());
-    let report = observed.report_of(leader.id);
-    let is_stopping = report.is_some_and(|report| report.phase == Phase::Stopping);
+    let is_stopping = observed.phase_of(leader.id) == Some(Phase::Stopping);
     let is_ordered =
         |action: &Action| matches!(action, Action::Member(MemberAction::TransferLeader(..)));
     if is_stopping || draft.plan.actions.iter().any(is_ordered) {
         return;
     }
-    let voters = &leader.raft.membership.voters;
+    let voters = leader.voters();
     if outlasts_its_pod && voters.len() > 1 {
         return change::transfer(draft, &leader, voters);
     }
     // The operation in flight chooses the next leader itself.
     if draft.operation().is_none() && observed.must_move(leader.id) {
-        let stay = voters.iter().copied();
-        let stay: BTreeSet<MemberId> = stay.filter(|it| !observed.must_move(*it)).collect();
+        let mut stay = voters.clone();
+        stay.retain(|voter| !observed.must_move(*voter));
         if !stay.is_empty() {
             change::transfer(draft, &leader, &stay);
         }

@@ -16,8 +16,7 @@ pub fn plan(draft: &mut Draft<'_>) {
     if !draft.identity.initialized {
         return;
     }
-    let seats = draft.seats();
-    for member in seats.into_keys() {
+    for member in draft.seats().into_keys() {
         let report = draft.observed.report_of(member);
         let runs = report.filter(|known| matches!(known.phase, Phase::Recovering | Phase::Serving));
         let fenced = draft.cluster.spec.fenced.contains(&member);
@@ -26,15 +25,15 @@ pub fn plan(draft: &mut Draft<'_>) {
         }
         if fenced && !another_can_lead(draft, member) {
             draft.wait(Waiting::Successor(member));
-            continue;
+        } else {
+            draft.act(MemberAction::SetFenced { member, fenced });
         }
-        draft.act(MemberAction::SetFenced { member, fenced });
     }
 }
 
 fn another_can_lead(draft: &Draft<'_>, member: MemberId) -> bool {
     draft.leader.is_some_and(|leader| {
-        leader.raft.membership.voters.iter().any(|voter| {
+        leader.voters().iter().any(|voter| {
             *voter != member
                 && leader.is_caught_up(*voter)
                 && !draft.cluster.spec.fenced.contains(voter)

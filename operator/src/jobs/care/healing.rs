@@ -12,10 +12,8 @@ use crate::actions::{CertificateAction, PodAction, PodEnd, VolumeAction};
 use crate::jobs::care::objects::must_issue;
 use crate::jobs::care::{correct, objects};
 use crate::jobs::draft::Draft;
-use crate::jobs::loss;
-use crate::jobs::loss::Loss;
+use crate::jobs::loss::{self, Loss};
 use crate::jobs::roster::Seat;
-use crate::jobs::steps::BootstrapStep;
 use crate::jobs::waiting::Waiting;
 use crate::world::{Life, Owner, Phase, Pod, PodPhase, Start, Trouble, Volume};
 
@@ -48,7 +46,7 @@ fn has_volume(draft: &mut Draft<'_>, member: MemberId, seat: Seat) -> bool {
     match loss {
         Some(Loss::VolumeRetired) => draft.wait(Waiting::VolumeRetired(member)),
         Some(_) if is_another && draft.leader.is_none() => {
-            draft.wait(Waiting::VolumesExchanged(vec![member]));
+            draft.wait_for(member, Waiting::VolumesExchanged);
         }
         Some(_) => draft.wait(Waiting::VolumeLost(member)),
         None => {
@@ -64,8 +62,14 @@ fn has_volume(draft: &mut Draft<'_>, member: MemberId, seat: Seat) -> bool {
 /// Whether a member can never have had a volume. A founder may have voted from the moment that `initialize`
 /// was about to be called, whether or not anybody was left to record how that ended.
 fn is_first(draft: &Draft<'_>, member: MemberId, seat: Seat) -> bool {
-    let may_have_voted = draft.identity.initialized || draft.is_step(BootstrapStep::Initialize);
+    let may_have_voted = draft.identity.initialized || draft.is_initializing();
     draft.recorded_volume(member).is_none() && (!may_have_voted || seat == Seat::Joining)
+}
+
+/// Sees to the certificate and the pod of a member that is on no roster yet.
+pub fn start(draft: &mut Draft<'_>, member: MemberId, start: Start, seat: Seat) {
+    certificate(draft, member);
+    pod(draft, member, start, seat);
 }
 
 /// Sees to a member's certificate. Before a pod is made, even a known one is read again: the member could not start if
@@ -86,6 +90,7 @@ pub fn certificate(draft: &mut Draft<'_>, member: MemberId) {
 /// Sees to one pod in the wanted start mode. The pods of all members are made at once; none waits for another.
 pub fn pod(draft: &mut Draft<'_>, member: MemberId, start: Start, seat: Seat) {
     let (observed, is_voter) = (draft.observed, seat == Seat::Voter);
+    let starting = |members| Waiting::PodsStarting(members, None);
     let Some(volume) = observed.volume_of(member) else {
         return;
     };
@@ -96,10 +101,10 @@ pub fn pod(draft: &mut Draft<'_>, member: MemberId, start: Start, seat: Seat) {
             start,
             is_voter,
         });
-        return draft.wait(Waiting::PodsStarting(vec![member], None));
+        return draft.wait_for(member, starting);
     };
     if pod.life == Life::Deleting || pod.owner == Owner::Other {
-        return draft.wait(Waiting::PodsGone(vec![member]));
+        return draft.wait_for(member, Waiting::PodsGone);
     }
     let is_through = match pod.start {
         Start::Inspect => Some(PodEnd::Inspected),
@@ -113,7 +118,7 @@ pub fn pod(draft: &mut Draft<'_>, member: MemberId, start: Start, seat: Seat) {
         return clear(draft, pod);
     }
     if correct::pod(draft, pod, seat) {
-        return draft.wait(Waiting::PodsStarting(vec![member], None));
+        return draft.wait_for(member, starting);
     }
     if is_voter && !pod.is_voter {
         draft.act(PodAction::MarkVoter(pod.seen()));
@@ -128,32 +133,32 @@ pub fn pod(draft: &mut Draft<'_>, member: MemberId, start: Start, seat: Seat) {
             });
         }
         Some(Trouble::Container(words)) => {
-            let node = pod.node.as_ref();
-            let is_old = node.is_some_and(|node| observed.old_nodes.contains(node));
-            let access_mode = draft.cluster.spec.storage.access_mode;
-            let hint = match is_old && access_mode == AccessMode::ReadWriteOncePod {
-                true => {
-                    "; before Kubernetes 1.32 many storage drivers leave ReadWriteOncePod volumes to root, and a member \
-                     cannot write there: update the nodes, or create the cluster with storage.accessMode ReadWriteOnce"
-                }
-                false => "",
-            };
-            let words = format!("{words}{hint}");
-            draft.wait(Waiting::PodsStarting(vec![member], Some(words)));
+            let words = format!("{words}{}", old_node(draft, pod));
+            draft.wait_for(member, |all| {
+                Waiting::PodsStarting(all, Some(words.clone()))
+            });
         }
-        None if pod.phase == PodPhase::Pending => {
-            draft.wait(Waiting::PodsStarting(vec![member], None));
-        }
+        None if pod.phase == PodPhase::Pending => draft.wait_for(member, starting),
         None => {
-            let phase = observed.report_of(member).map(|report| report.phase);
-            if let Some(Phase::TooOld { known, needed }) = phase {
-                draft.wait(Waiting::TooOld {
-                    members: vec![member],
-                    known,
-                    needed,
-                });
+            if let Some(Phase::TooOld { known, needed }) = observed.phase_of(member) {
+                draft.wait_for(member, |members| Waiting::TooOld(members, known, needed));
             }
         }
+    }
+}
+
+/// Returns advice if the pod's node is too old for the access mode of its volume.
+fn old_node(draft: &Draft<'_>, pod: &Pod) -> &'static str {
+    let is_old = pod
+        .node
+        .iter()
+        .any(|it| draft.observed.old_nodes.contains(it));
+    match is_old && draft.cluster.spec.storage.access_mode == AccessMode::ReadWriteOncePod {
+        true => {
+            "; before Kubernetes 1.32 many storage drivers leave ReadWriteOncePod volumes to root, and a member \
+             cannot write there: update the nodes, or create the cluster with storage.accessMode ReadWriteOnce"
+        }
+        false => "",
     }
 }
 

@@ -5,13 +5,12 @@
 //! recorded one. Hibernation ends a quorum on purpose, so `apply` reads the cluster object again before it
 //! deletes a pod.
 
-use crds::TaskStoreCluster;
-use crds::TaskStoreClusterStatus;
+use crds::{TaskStoreCluster, TaskStoreClusterStatus};
 
 use crate::actions::{PodAction, PodEnd};
 use crate::jobs::draft::Draft;
 use crate::jobs::waiting::Waiting;
-use crate::world::{Life, Owner, Pod};
+use crate::world::{Life, Owner};
 
 /// Whether the cluster sleeps or goes to sleep now. A running operation is completed first, and so is a
 /// bootstrap, because only a complete configuration is put to sleep.
@@ -23,12 +22,8 @@ pub fn is_asleep(cluster: &TaskStoreCluster, progress: &TaskStoreClusterStatus) 
 }
 
 pub fn plan(draft: &mut Draft<'_>) {
-    let present = |pod: &&Pod| pod.life == Life::Present;
-    let pods = draft.observed.pods.values().filter(present);
-    let members = pods.map(|pod| pod.member);
-    let going: Vec<_> = members
-        .filter(|member| draft.observed.is_volume_going(*member))
-        .collect();
+    let mut going = Vec::from_iter(draft.observed.present_pods().map(|pod| pod.member));
+    going.retain(|member| draft.observed.is_volume_going(*member));
     if !going.is_empty() {
         return draft.wait(Waiting::KeptAwake(going));
     }
@@ -36,7 +31,7 @@ pub fn plan(draft: &mut Draft<'_>) {
         if pod.life == Life::Present && pod.owner != Owner::Other {
             draft.act(PodAction::Delete(pod.seen(), PodEnd::Hibernated));
         } else {
-            draft.wait(Waiting::PodsGone(vec![pod.member]));
+            draft.wait_for(pod.member, Waiting::PodsGone);
         }
     }
 }

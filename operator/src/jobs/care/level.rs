@@ -7,10 +7,7 @@ use crate::jobs::draft::Draft;
 use crate::jobs::wanted::outdated;
 
 pub fn plan(draft: &mut Draft<'_>) {
-    let leader = draft
-        .leader
-        .filter(|_| draft.identity.initialized && draft.operation().is_none());
-    let Some(leader) = leader else {
+    let Some(leader) = draft.serving().filter(|_| draft.operation().is_none()) else {
         return;
     };
     let level = leader.raft.feature_level_max;

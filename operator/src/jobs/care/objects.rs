@@ -9,7 +9,7 @@ use crate::certificates;
 use crate::jobs::care::rotation;
 use crate::jobs::draft::Draft;
 use crate::jobs::waiting::Waiting;
-use crate::world::{Drift, Life, Owner, Pod, cluster_name};
+use crate::world::{Drift, Life, Owner, cluster_name};
 
 /// Interval between two looks for a Secret that the spec names and that is missing or useless.
 const SECRET_RECHECK: SignedDuration = SignedDuration::from_secs(10);
@@ -69,7 +69,7 @@ fn authority(draft: &mut Draft<'_>, cluster_id: &str) {
     let known = known.filter(|known| {
         known.cluster_id == cluster_id
             && known.owner == owner_of_data(draft)
-            && !rotation::is_overtaken(&draft.recorded, known)
+            && !rotation::is_overtaken(draft.recorded, known)
     });
     let published = draft.observed.published.as_ref();
     let both = known.zip(published);
@@ -113,8 +113,7 @@ fn lacks_names(draft: &Draft<'_>) -> bool {
 fn await_secret(draft: &mut Draft<'_>) {
     let credentials = &draft.observed.credentials;
     if let Some((name, state)) = credentials.useless_secret(&draft.cluster.spec.tls) {
-        let (name, state) = (name.to_owned(), state.clone());
-        draft.wait(Waiting::ClientSecret { name, state });
+        draft.wait(Waiting::ClientSecret(name.to_owned(), state.clone()));
         draft.wake_at(draft.now + SECRET_RECHECK);
     }
 }
@@ -133,8 +132,8 @@ pub fn must_issue(draft: &mut Draft<'_>, expires: Option<Timestamp>) -> bool {
     false
 }
 
-/// `whenDeleted` decides whether volumes go with the cluster, but for those of an earlier one that carry its name;
-/// orphaned pods are taken back.
+/// Sets the owners of volumes as `whenDeleted` says, and takes orphaned pods back. The volumes of an earlier store
+/// never go with this cluster.
 fn owners(draft: &mut Draft<'_>, cluster_id: &str) {
     let volumes = draft.observed.volumes.values();
     for volume in volumes.filter(|volume| volume.life == Life::Present) {
@@ -146,8 +145,8 @@ fn owners(draft: &mut Draft<'_>, cluster_id: &str) {
             set_owner(draft, Owned::Volume, &volume.name, &volume.version, wanted);
         }
     }
-    let is_orphan = |pod: &&Pod| pod.owner == Owner::Nobody && pod.life == Life::Present;
-    for pod in draft.observed.pods.values().filter(is_orphan) {
+    let pods = draft.observed.present_pods();
+    for pod in pods.filter(|pod| pod.owner == Owner::Nobody) {
         set_owner(draft, Owned::Pod, &pod.name, &pod.version, Owner::Ours);
     }
 }

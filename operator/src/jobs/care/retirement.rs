@@ -6,7 +6,7 @@
 
 use crds::MemberId;
 use crds::cluster::VolumePolicy;
-use crds::status::OperationKind;
+use crds::job::Job;
 
 use crate::actions::{PodAction, PodEnd, VolumeAction};
 use crate::jobs::draft::Draft;
@@ -25,10 +25,9 @@ pub fn plan(draft: &mut Draft<'_>) {
             _ => draft.act(VolumeAction::Retire(volume.seen(), None)),
         }
     }
-    let is_alone =
-        |pod: &&Pod| pod.life == Life::Present && observed.volume_of(pod.member).is_none();
-    for pod in observed.pods.values().filter(is_alone) {
-        if has_left(draft, pod.member, &pod.cluster_id) {
+    for pod in observed.present_pods() {
+        let is_alone = observed.volume_of(pod.member).is_none();
+        if is_alone && has_left(draft, pod.member, &pod.cluster_id) {
             unplace(draft, pod);
         }
     }
@@ -39,13 +38,11 @@ pub fn plan(draft: &mut Draft<'_>) {
 /// well, and the action is refused if the cluster object has changed since. While this cannot be told, other
 /// phases report the wait: for a leader, for a joint change or for the operation.
 fn has_left(draft: &Draft<'_>, member: MemberId, cluster_id: &str) -> bool {
-    let Some(leader) = draft.leader else {
+    let Some(leader) = draft.serving() else {
         return false;
     };
-    let is_settled = draft.identity.initialized && !draft.plan.must_record(draft.cluster);
-    let is_taking_up =
-        draft.is_operation(OperationKind::Bootstrap) || draft.is_operation(OperationKind::Adopt);
-    is_settled
+    let is_taking_up = matches!(draft.job(), Some(Job::Bootstrap(_) | Job::Adopt(_)));
+    !draft.plan.must_record(draft.cluster)
         && !is_taking_up
         && !is_beside(&draft.plan.progress, member)
         && !leader.raft.membership.is_joint()

@@ -26,29 +26,22 @@ pub fn is_overtaken(recorded: &TaskStoreClusterStatus, known: &Authority) -> boo
 }
 
 pub fn plan(draft: &mut Draft<'_>) {
-    let Some(known) = draft.observed.credentials.authority.as_ref() else {
+    let known = draft.observed.credentials.authority.as_ref();
+    let Some(known) = known.filter(|known| !is_overtaken(draft.recorded, known)) else {
         return;
     };
-    if is_overtaken(&draft.recorded, known) {
-        return;
-    }
-    draft.plan.progress.tls = told(&draft.recorded, known, draft.now);
+    draft.plan.progress.tls = told(draft.recorded, known, draft.now);
     let rotation = draft.plan.progress.tls.as_ref();
     let to = match rotation.and_then(|tls| tls.rotation.clone()) {
         None if !is_due(draft, known) => return,
         None => Some(RotationStep::OldSigns),
         Some(rotation) => {
             let state = look(draft, known, &rotation);
-            let waits = !state.unheard.is_empty() || !state.behind.is_empty();
-            let clients_until = state.clients_until;
+            let is_read = state.clients_until.is_none_or(|at| draft.has_come(at));
+            let is_loaded = state.unheard.is_empty() && state.behind.is_empty();
             draft.plan.rotation = Some(state);
-            if let Some(until) = clients_until {
-                draft.wake_at(until);
-            }
-            if waits || clients_until.is_some() {
-                return;
-            }
             match rotation.step {
+                _ if !is_read || !is_loaded => return,
                 RotationStep::OldSigns => Some(RotationStep::NewSigns),
                 RotationStep::NewSigns => None,
             }
@@ -92,9 +85,8 @@ fn is_due(draft: &Draft<'_>, known: &Authority) -> bool {
 /// Finds out what the next step waits for. Members that left and members of other incarnations are not on the
 /// roster, so nothing waits for them.
 fn look(draft: &Draft<'_>, known: &Authority, rotation: &Rotation) -> Rotating {
-    let seats = draft.seats();
     let (mut unheard, mut behind) = (Vec::new(), Vec::new());
-    for member in seats.into_keys() {
+    for member in draft.seats().into_keys() {
         match draft.observed.report_of(member) {
             None => unheard.push(member),
             Some(report) if report.bundle != known.bundle => behind.push(member),

@@ -35,14 +35,12 @@ pub fn are_read(draft: &mut Draft<'_>, these: impl Fn(MemberId) -> bool) -> bool
     let pods: Vec<&Pod> = pods.filter(|pod| these(pod.member)).collect();
     for pod in &pods {
         if pod.life == Life::Deleting {
-            draft.wait(Waiting::PodsGone(vec![pod.member]));
-            continue;
+            draft.wait_for(pod.member, Waiting::PodsGone);
+        } else if pod.phase == PodPhase::Ended {
+            draft.act(PodAction::Delete(pod.seen(), PodEnd::Ended));
+        } else {
+            draft.act(PodAction::Delete(pod.seen(), PodEnd::Inspected));
         }
-        let why = match pod.phase {
-            PodPhase::Ended => PodEnd::Ended,
-            _ => PodEnd::Inspected,
-        };
-        draft.act(PodAction::Delete(pod.seen(), why));
     }
     pods.is_empty()
 }
@@ -51,7 +49,7 @@ pub fn are_read(draft: &mut Draft<'_>, these: impl Fn(MemberId) -> bool) -> bool
 pub fn raise(draft: &mut Draft<'_>, cluster_id: &str, new: MemberId) {
     draft.note_identity(cluster_id, vec![new], true);
     draft.plan.progress.membership = Some(Membership {
-        voters: vec![new],
+        voters: [new].into(),
         ..Membership::default()
     });
 }
@@ -59,14 +57,18 @@ pub fn raise(draft: &mut Draft<'_>, cluster_id: &str, new: MemberId) {
 /// Retires the volumes of earlier incarnations and deletes their members' certificates. The data is kept. If
 /// somebody starts a member on such a volume, it has no certificate to connect to the others with. Returns
 /// true when nothing is left to do.
-pub fn retire_others(draft: &mut Draft<'_>, new: MemberId, kept_for: Option<MemberId>) -> bool {
+pub fn retire_others(
+    draft: &mut Draft<'_>,
+    new: MemberId,
+    source: Option<MemberId>,
+    kept_for: Option<MemberId>,
+) -> bool {
     let is_earlier = |member: MemberId| member.incarnation() < new.incarnation();
     let volumes = draft.observed.volumes.values();
     let ours = volumes.filter(|volume| volume.cluster_id == draft.identity.cluster_id);
     let others = ours.filter(|volume| volume.is_in_use() && is_earlier(volume.member));
     let others: Vec<&Volume> = others.collect();
     let recorded = draft.recorded.members.iter().map(|known| known.id);
-    let source = draft.operation().and_then(|operation| operation.replaces);
     let trusted = recorded.chain(source);
     let trusted = trusted.chain(others.iter().map(|volume| volume.member));
     let trusted: BTreeSet<MemberId> = trusted.filter(|member| is_earlier(*member)).collect();

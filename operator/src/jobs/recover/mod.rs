@@ -16,33 +16,43 @@ pub mod incarnation;
 pub mod survivors;
 
 use crds::MemberId;
-use crds::status::OperationKind;
+use crds::job::{ClaimsStep, Heir, Job, RecoverStep};
+use crds::status::Survivor;
 
 use crate::actions::{MemberAction, PodEnd, VolumeAction};
 use crate::jobs::backups::destination;
 use crate::jobs::care::healing;
 use crate::jobs::draft::Draft;
-use crate::jobs::recover::incarnation::{are_gone, raise, retire_others};
+use crate::jobs::recover::incarnation::{are_gone, are_read, raise, retire_others};
 use crate::jobs::recover::survivors::{Assessed, OFFER_AFTER, assess, reaches};
 use crate::jobs::roster::Seat;
-use crate::jobs::steps::{RecoverStep, Steps};
 use crate::jobs::waiting::Waiting;
-use crate::world::{Life, Phase, Start};
+use crate::world::{Phase, Start, Volume};
 
 /// Takes the next step of a recovery, or offers one. Returns true while nothing else may be planned.
 pub fn plan(draft: &mut Draft<'_>) -> bool {
-    let operation = draft.operation().cloned();
-    let Some(operation) = operation.filter(|known| RecoverStep::KINDS.contains(&known.kind)) else {
-        return offer(draft);
-    };
-    let (Some(new), Some(source)) = (operation.members.first().copied(), operation.replaces) else {
-        draft.finish();
-        return true;
-    };
-    match RecoverStep::of(&operation) {
-        Some(RecoverStep::StopMembers) => stop(draft, new, source),
-        Some(RecoverStep::Rewrite) => rewrite(draft, new, source),
-        Some(RecoverStep::Start) | None => return false,
+    match draft.job().cloned() {
+        Some(Job::Recover(RecoverStep::StopMembers(heir))) => stop(draft, heir),
+        Some(Job::Recover(RecoverStep::Rewrite(heir))) => {
+            // Another operator may have created an old pod again, because it acted late.
+            if are_gone(draft, heir.new, heir.source, PodEnd::MajorityLost)
+                && rewrite(draft, heir, Start::Rewrite { from: heir.source }, None)
+            {
+                draft.step(Job::Recover(RecoverStep::Start(heir)));
+            }
+        }
+        Some(Job::RecoverClaims(ClaimsStep::Rewrite(heir))) => {
+            let is_earlier = |member: MemberId| member.incarnation() < heir.new.incarnation();
+            if are_read(draft, is_earlier)
+                && rewrite(draft, heir, Start::RewriteAny, Some(heir.new))
+            {
+                draft.step(Job::RecoverClaims(ClaimsStep::Start(heir)));
+            }
+        }
+        Some(Job::Recover(RecoverStep::Start(_)) | Job::RecoverClaims(ClaimsStep::Start(_))) => {
+            return false;
+        }
+        _ => return offer(draft),
     }
     true
 }
@@ -65,11 +75,7 @@ fn offer(draft: &mut Draft<'_>) -> bool {
     };
     let given = draft.cluster.spec.recovery.acknowledge.clone();
     if given.as_ref() != Some(&nonce) {
-        draft.wait(Waiting::Acknowledgement {
-            source,
-            nonce,
-            void: given,
-        });
+        draft.wait(Waiting::Acknowledgement(source, nonce, given));
         return false;
     }
     let Some(taken) = destination::incarnation_max(draft, source, &nonce) else {
@@ -77,31 +83,27 @@ fn offer(draft: &mut Draft<'_>) -> bool {
         return false;
     };
     let new = draft.next_member(draft.identity.incarnation.max(taken));
-    let operation = draft.begin(OperationKind::Recover, RecoverStep::StopMembers, vec![new]);
-    operation.replaces = Some(source);
+    draft.begin(Job::Recover(RecoverStep::StopMembers(Heir { new, source })));
     true
 }
 
 /// Deletes every pod, and waits until all are gone or the user has accepted that nobody can confirm it.
-fn stop(draft: &mut Draft<'_>, new: MemberId, source: MemberId) {
+fn stop(draft: &mut Draft<'_>, heir @ Heir { new, source }: Heir) {
     let observed = draft.observed;
     let given = &draft.cluster.spec.recovery.acknowledge;
-    let volume = observed.volume_of(source);
-    let is_there = volume.is_some_and(|volume| draft.is_the_one(volume) && volume.is_in_use());
+    let is_there = draft.own_volume(source).is_some_and(Volume::is_in_use);
     let offer = draft.recorded.recovery.clone();
     let offer = offer.filter(|offer| offer.nonce.is_some() && offer.nonce == *given);
     let Some(offer) = offer.filter(|_| is_there && draft.leader.is_none()) else {
         return draft.finish();
     };
     let survivors = offer.survivors;
-    let is_untouched = survivors.iter().all(|survivor| {
-        let pod = observed.pod_of(survivor.id);
-        pod.is_some_and(|pod| pod.life == Life::Present)
-    });
+    let has_pod = |survivor: &Survivor| observed.present_pod(survivor.id).is_some();
+    let is_untouched = survivors.iter().all(has_pod);
     let is_as_shown = match is_untouched {
         true => matches!(assess(draft), Assessed::Lost(now) if now.nonce == offer.nonce),
-        // Once a survivor's pod is gone, every member that still answers must be in the offer, with the same
-        // end of its log.
+        // A survivor's pod is gone. Every member that still answers must be in the offer, with the same end of its
+        // log.
         false => reaches(observed, draft.identity).all(|(member, reach)| {
             let shown = survivors.iter().find(|survivor| survivor.id == member);
             shown.is_some_and(|shown| shown.last_log == reach.last)
@@ -115,44 +117,30 @@ fn stop(draft: &mut Draft<'_>, new: MemberId, source: MemberId) {
     }
     if are_gone(draft, new, source, PodEnd::MajorityLost) {
         raise(draft, &draft.identity.cluster_id, new);
-        draft.step(RecoverStep::Rewrite);
+        draft.step(Job::Recover(RecoverStep::Rewrite(heir)));
     }
 }
 
 /// Turns the survivor's volume into that of the only voter. All other volumes are retired only after that,
-/// because until then they may hold the only data left.
-fn rewrite(draft: &mut Draft<'_>, new: MemberId, source: MemberId) {
-    let observed = draft.observed;
-    let (is_free, start, kept_for) = if draft.is_operation(OperationKind::RecoverClaims) {
-        let is_earlier = |member: MemberId| member.incarnation() < new.incarnation();
-        let are_read = incarnation::are_read(draft, is_earlier);
-        (are_read, Start::RewriteAny, Some(new))
-    } else {
-        // Another operator may have created an old pod again, because it acted late.
-        let are_gone = are_gone(draft, new, source, PodEnd::MajorityLost);
-        (are_gone, Start::Rewrite { from: source }, None)
-    };
-    if !is_free {
-        return;
-    }
+/// because until then they may hold the only data left. Returns true once all of that is done.
+fn rewrite(draft: &mut Draft<'_>, heir: Heir, start: Start, kept_for: Option<MemberId>) -> bool {
+    let (observed, Heir { new, source }) = (draft.observed, heir);
     if observed.volume_of(new).is_none() {
         match observed.volume_of(source) {
             Some(volume) => draft.act(VolumeAction::Hand(volume.seen(), new)),
             None => draft.wait(Waiting::VolumeLost(source)),
         }
-        return;
+        return false;
     }
-    healing::certificate(draft, new);
-    healing::pod(draft, new, start, Seat::Voter);
+    healing::start(draft, new, start, Seat::Voter);
     match observed.report_of(new) {
         Some(report) if report.phase == Phase::Damaged => {
             draft.wait(Waiting::Damaged(new, report.damage.clone()))
         }
         Some(report) if report.begins_alone(new) => {
-            if retire_others(draft, new, kept_for) {
-                draft.step(RecoverStep::Start);
-            }
+            return retire_others(draft, new, Some(source), kept_for);
         }
         _ => draft.wait(Waiting::Rewrite(source)),
     }
+    false
 }

@@ -10,13 +10,13 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::jobs::draft::Draft;
 use crate::jobs::loss;
-use crate::world::{Membership, Observed, Phase, Reach, Report, list, short};
+use crate::world::{Observed, Phase, Reach, Report, list, quorum, short};
 
 /// Wait before a recovery is offered, so that members that only restart can answer first.
 pub const OFFER_AFTER: SignedDuration = SignedDuration::from_secs(30);
 
 pub enum Assessed {
-    /// There is a leader, or enough voters answer to elect one.
+    /// A member leads, or enough voters answer to elect one.
     Quorate,
     /// No remaining member has reported how far its log reaches.
     Unheard,
@@ -32,14 +32,14 @@ pub fn assess(draft: &Draft<'_>) -> Assessed {
     let members = observed.members.keys();
     let members = members.filter(|member| member.incarnation() == identity.incarnation);
     let reported = members.filter_map(|member| observed.report_of(*member)?.raft.as_ref());
-    let reported = reported.map(|raft| raft.membership.clone());
+    let reported = reported.map(|raft| &raft.membership);
     let recorded = draft.plan.progress.membership.iter();
-    let known = recorded.map(Membership::from_status).chain(reported);
-    let config = known.max_by_key(|known| known.log_id);
+    let config = recorded.chain(reported).max_by_key(|known| known.log_id);
     let Some(config) = config.filter(|known| !known.voters.is_empty()) else {
         return Assessed::Unheard;
     };
-    if config.is_quorum(|voter| observed.report_of(voter).is_some_and(is_sound)) {
+    let is_able = |voter| observed.report_of(voter).is_some_and(is_sound);
+    if quorum::is_quorum(config, is_able) {
         return Assessed::Quorate;
     }
     let members = config.members();

@@ -14,8 +14,9 @@
 pub mod in_place;
 
 use crds::MemberId;
+use crds::job::{First, Job, RestoreStep};
 use crds::restore::RestoreUpto;
-use crds::status::{OperationKind, Restored};
+use crds::status::Restored;
 use jiff::SignedDuration;
 
 use crate::actions::{PodEnd, VolumeAction};
@@ -23,7 +24,6 @@ use crate::jobs::care::healing;
 use crate::jobs::draft::Draft;
 use crate::jobs::recover::incarnation::raise;
 use crate::jobs::roster::Seat;
-use crate::jobs::steps::RestoreStep;
 use crate::jobs::waiting::Waiting;
 use crate::world::{Filled, Life, Phase, Report, Restore, RestoreOrder, Start, VolumeState, uid};
 
@@ -32,11 +32,10 @@ const LOOK_AGAIN: SignedDuration = SignedDuration::from_secs(5);
 
 /// Decides the identity of the restored cluster.
 pub fn begin(draft: &mut Draft<'_>) {
-    let Some(order) = ordered(draft) else {
-        return;
-    };
-    let first = draft.next_member(order.source.lineage.incarnation);
-    record(draft, uid(draft.cluster), first, None);
+    if let Some(order) = ordered(draft) {
+        let first = draft.next_member(order.source.lineage.incarnation);
+        record(draft, uid(draft.cluster), first, None);
+    }
 }
 
 /// Continues after status was lost: the labels of the cluster's volume say which identity was decided. A
@@ -54,10 +53,9 @@ pub fn resume(draft: &mut Draft<'_>, cluster_id: &str, first: MemberId) {
 }
 
 /// Begins with this member. It gets the blank volume of the one before it, if there was one.
-fn record(draft: &mut Draft<'_>, cluster_id: &str, first: MemberId, before: Option<MemberId>) {
-    let operation = draft.begin(OperationKind::Restore, RestoreStep::Fill, vec![first]);
-    operation.replaces = before;
-    raise(draft, cluster_id, first);
+fn record(draft: &mut Draft<'_>, cluster_id: &str, new: MemberId, before: Option<MemberId>) {
+    draft.begin(Job::Restore(RestoreStep::Fill(First { new, before })));
+    raise(draft, cluster_id, new);
 }
 
 fn ordered<'a>(draft: &mut Draft<'a>) -> Option<&'a RestoreOrder> {
@@ -83,20 +81,18 @@ pub fn look_again(draft: &mut Draft<'_>) {
 
 /// Takes the next step of a restore. Returns true while nothing else may be planned.
 pub fn plan(draft: &mut Draft<'_>) -> bool {
-    if !draft.is_step(RestoreStep::Fill) {
+    let Some(&Job::Restore(RestoreStep::Fill(first))) = draft.job() else {
         return false;
-    }
-    if let Some(first) = draft.identity.founders.first() {
-        fill(draft, *first);
-    }
+    };
+    fill(draft, first);
     true
 }
 
-fn fill(draft: &mut Draft<'_>, first: MemberId) {
-    let observed = draft.observed;
+fn fill(draft: &mut Draft<'_>, step: First) {
+    let (observed, first) = (draft.observed, step.new);
     let Some(volume) = observed.volume_of(first) else {
         return match draft.recorded_volume(first) {
-            None => take_over(draft, first),
+            None => take_over(draft, step),
             Some(_) => draft.wait(Waiting::VolumeLost(first)),
         };
     };
@@ -107,8 +103,7 @@ fn fill(draft: &mut Draft<'_>, first: MemberId) {
     if observed.pod_of(first).is_none() && ordered(draft).is_none() {
         return;
     }
-    healing::certificate(draft, first);
-    healing::pod(draft, first, Start::Restore, Seat::Voter);
+    healing::start(draft, first, Start::Restore, Seat::Voter);
     let Some(report) = observed.report_of(first) else {
         return;
     };
@@ -125,36 +120,30 @@ fn fill(draft: &mut Draft<'_>, first: MemberId) {
         note(draft, report);
         match volume.state {
             VolumeState::Unformatted => draft.act(VolumeAction::MarkFormatted(volume.seen())),
-            _ => draft.step(RestoreStep::Start),
+            _ => draft.step(Job::Restore(RestoreStep::Start(step))),
         }
     } else if observed.restore == Some(Restore::Ended) {
         // The pod must go, because its next container could still succeed where this one has failed.
         draft.end_pod(first, PodEnd::GivenUp);
         ordered(draft);
     } else {
-        let (member, filled) = (first, report.filled.clone());
-        draft.wait(Waiting::Restore { member, filled });
+        draft.wait(Waiting::Restore(first, report.filled.clone()));
     }
 }
 
 /// Gives the new first member the blank volume of the one before it, once that member's pod is gone. Creates a
 /// volume if there is none.
-pub fn take_over(draft: &mut Draft<'_>, first: MemberId) {
-    let observed = draft.observed;
-    let before = draft.operation().and_then(|operation| operation.replaces);
-    let volume = before.and_then(|before| observed.volume_of(before));
-    let volume = volume.filter(|volume| volume.life == Life::Present);
-    let Some(volume) = volume else {
-        return draft.act(VolumeAction::Create(first));
+fn take_over(draft: &mut Draft<'_>, First { new, before }: First) {
+    let volume = before.and_then(|before| draft.observed.volume_of(before));
+    let Some(volume) = volume.filter(|volume| volume.life == Life::Present) else {
+        return draft.act(VolumeAction::Create(new));
     };
-    let from = volume.member;
-    if observed.pod_of(from).is_none() {
-        return draft.act(VolumeAction::Hand(volume.seen(), first));
+    if draft.observed.pod_of(volume.member).is_none() {
+        return draft.act(VolumeAction::Hand(volume.seen(), new));
     }
-    draft.withdraw_certificate(from);
-    if !draft.end_pod(from, PodEnd::GivenUp) {
-        let (member, filled) = (first, None);
-        draft.wait(Waiting::Restore { member, filled });
+    draft.withdraw_certificate(volume.member);
+    if !draft.end_pod(volume.member, PodEnd::GivenUp) {
+        draft.wait(Waiting::Restore(new, None));
     }
 }
 

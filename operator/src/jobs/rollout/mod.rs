@@ -1,9 +1,5 @@
 //! Rolling change: a changed image or pod setting reaches running members, one at a time.
 //!
-//! ```text
-//! Rollout, for each member:  CloseBudget ▶ HandOver ▶ Restart ▶ Rejoin
-//! ```
-//!
 //! The pods alone show how far a rollout has come. A pod is due when its image is not the named one, when it was made
 //! for an earlier `restartedAt`, or when its hash differs from what the revision of its own renderer gives for the
 //! current spec. So a newer operator alone restarts no member. The member whose turn it is is recorded before its pod
@@ -24,7 +20,7 @@
 use std::collections::BTreeSet;
 
 use crds::MemberId;
-use crds::status::OperationKind;
+use crds::job::{Job, RolloutStep};
 use jiff::Timestamp;
 
 use crate::actions::Cost;
@@ -32,7 +28,6 @@ use crate::jobs::care::correct::{ends_volume, is_idle, renew};
 use crate::jobs::change::transfer;
 use crate::jobs::draft::Draft;
 use crate::jobs::roster::Seat;
-use crate::jobs::steps::RolloutStep;
 use crate::jobs::waiting::Waiting;
 use crate::jobs::wanted::{Due, outdated};
 use crate::jobs::{budget, membership};
@@ -51,13 +46,7 @@ pub fn plan(draft: &mut Draft<'_>) {
         return;
     }
     match turn(draft) {
-        Turn::Of(member) => {
-            draft.begin(
-                OperationKind::Rollout,
-                RolloutStep::CloseBudget,
-                vec![member],
-            );
-        }
+        Turn::Of(member) => draft.begin(Job::Rollout(RolloutStep::CloseBudget(member))),
         Turn::Blocked { next, by } if !by.is_empty() => {
             draft.wait(Waiting::TurnBlocked { next, by });
         }
@@ -67,9 +56,10 @@ pub fn plan(draft: &mut Draft<'_>) {
 
 /// Returns the member whose turn it is, if a rollout is in flight.
 fn current(draft: &Draft<'_>) -> Option<MemberId> {
-    let operation = draft.operation()?;
-    let is_ours = operation.kind == OperationKind::Rollout;
-    operation.members.first().copied().filter(|_| is_ours)
+    match draft.job()? {
+        Job::Rollout(step) => Some(step.member()),
+        _ => None,
+    }
 }
 
 fn review(draft: &mut Draft<'_>, member: MemberId) {
@@ -82,22 +72,20 @@ fn review(draft: &mut Draft<'_>, member: MemberId) {
     }
     let is_settled = is_back && app_in_trouble(draft, member).is_none();
     let pod = draft.observed.pod_of(member);
-    let is_due = pod.is_some_and(|pod| due_of(draft, pod).is_some());
+    let is_due = pod.is_some_and(|pod| draft.wanted.restart(pod).is_some());
     match turn(draft) {
         Turn::Of(next) if next == member => {}
         Turn::Of(next) => {
             // The rollout goes on as the same operation, with the time that one turn may take.
-            let known = draft.operation().cloned();
-            let operation =
-                draft.begin(OperationKind::Rollout, RolloutStep::CloseBudget, vec![next]);
-            if let Some(known) = known {
-                (operation.id, operation.started_at) = (known.id, known.started_at);
-            }
+            draft.step(Job::Rollout(RolloutStep::CloseBudget(next)));
+            draft.renew_deadline();
         }
         Turn::Blocked { .. } if is_due => {}
         // The recorded member has had its turn. Other members may block the next one.
         Turn::Nobody | Turn::Blocked { .. } if is_settled => draft.finish(),
-        Turn::Nobody | Turn::Blocked { .. } => draft.step(RolloutStep::Rejoin),
+        Turn::Nobody | Turn::Blocked { .. } => {
+            draft.step(Job::Rollout(RolloutStep::Rejoin(member)))
+        }
     }
 }
 
@@ -122,19 +110,13 @@ fn gives_way(draft: &mut Draft<'_>) -> bool {
     gives_way
 }
 
-fn due_of(draft: &Draft<'_>, pod: &Pod) -> Option<Due> {
-    draft.wanted.due(pod).filter(|due| *due != Due::Name)
-}
-
 /// Whether the member serves again, or never can with what it has. Replacing such a member is another job.
 fn is_back(draft: &Draft<'_>, member: MemberId) -> bool {
-    let can_start = draft.observed.volume_of(member).is_some_and(|volume| {
+    let can_start = draft.own_volume(member).is_some_and(|volume| {
         volume.state != VolumeState::Retired
-            && draft.is_the_one(volume)
             && (volume.life == Life::Present || draft.observed.pod_of(member).is_some())
     });
-    let leader = draft.leader;
-    let is_caught_up = leader.is_some_and(|leader| leader.is_caught_up(member));
+    let is_caught_up = draft.leader.is_some_and(|it| it.is_caught_up(member));
     !can_start
         || !draft.voters().contains(&member)
         || (is_caught_up && draft.observed.is_ready(member))
@@ -144,9 +126,9 @@ fn is_back(draft: &Draft<'_>, member: MemberId) -> bool {
 fn app_in_trouble(draft: &Draft<'_>, member: MemberId) -> Option<(String, Timestamp)> {
     let pod = draft.observed.pod_of(member)?;
     let trouble = pod.app.as_ref()?.trouble.clone()?;
-    let until = draft.operation()?.deadline.as_ref()?.0;
+    let until = draft.deadline()?;
     let is_waited_for = current(draft) == Some(member) && until > draft.now;
-    (is_waited_for && due_of(draft, pod).is_none()).then_some((trouble, until))
+    (is_waited_for && draft.wanted.restart(pod).is_none()).then_some((trouble, until))
 }
 
 enum Turn {
@@ -161,23 +143,16 @@ enum Turn {
 
 fn turn(draft: &Draft<'_>) -> Turn {
     let (voters, leader, current) = (draft.voters(), draft.leader, current(draft));
-    let pods = voters.iter();
-    let pods = pods.filter_map(|voter| draft.observed.pod_of(*voter));
-    let due = pods.filter(|pod| due_of(draft, pod).is_some() && !is_idle(draft, pod, Seat::Voter));
-    let mut due: Vec<&Pod> = due.collect();
+    let pods = voters.iter().filter_map(|it| draft.observed.pod_of(*it));
+    let mut due: Vec<&Pod> = pods.collect();
+    due.retain(|pod| draft.wanted.restart(pod).is_some() && !is_idle(draft, pod, Seat::Voter));
+    // The sort is stable, so the oldest of equal members comes first.
     due.sort_by_key(|pod| {
         let is_caught_up = leader.is_some_and(|leader| leader.is_caught_up(pod.member));
         let leads = leader.is_some_and(|leader| leader.id == pod.member);
         let is_next = Some(pod.member) != current;
         let app_is_well = pod.app.as_ref().is_none_or(|app| app.trouble.is_none());
-        (
-            pod.ready,
-            is_caught_up,
-            leads,
-            is_next,
-            app_is_well,
-            pod.member,
-        )
+        (pod.ready, is_caught_up, leads, is_next, app_is_well)
     });
     let mut first = None;
     for pod in due {
@@ -203,7 +178,7 @@ fn blockers(draft: &Draft<'_>, voters: &BTreeSet<MemberId>, pod: &Pod) -> Option
         let is_free = by.is_empty() && is_stuck && !pod.ready && is_leaderless(draft, pod.member);
         return (!is_free).then_some(by);
     };
-    // Without a Secret that the spec names, no restarted member would come back.
+    // No restarted member would come back while a Secret that the spec names is useless.
     let secret = observed.credentials.useless_secret(&draft.cluster.spec.tls);
     if leader.raft.membership.is_joint() || secret.is_some() {
         return Some(Vec::new());
@@ -240,11 +215,7 @@ pub fn change(draft: &mut Draft<'_>) {
         _ if !is_back(draft, member) => draft.wait(Waiting::Rejoin(member)),
         _ => {
             if let Some((trouble, until)) = app_in_trouble(draft, member) {
-                draft.wait(Waiting::App {
-                    member,
-                    trouble,
-                    until,
-                });
+                draft.wait(Waiting::App(member, trouble, until));
             }
         }
     }
@@ -257,7 +228,7 @@ pub fn change(draft: &mut Draft<'_>) {
 
 fn restart(draft: &mut Draft<'_>, member: MemberId) {
     let pod = draft.observed.pod_of(member);
-    let Some((pod, due)) = pod.and_then(|pod| Some((pod, due_of(draft, pod)?))) else {
+    let Some((pod, due)) = pod.and_then(|pod| Some((pod, draft.wanted.restart(pod)?))) else {
         return;
     };
     if ends_volume(draft, member, due) {
@@ -266,13 +237,13 @@ fn restart(draft: &mut Draft<'_>, member: MemberId) {
     let voters = draft.voters();
     if voters.len() > 1 && due != Due::App {
         if !budget::is_closed(draft) {
-            return draft.step(RolloutStep::CloseBudget);
+            return draft.step(Job::Rollout(RolloutStep::CloseBudget(member)));
         }
         if let Some(leader) = draft.leader.filter(|leader| leader.id == member) {
-            draft.step(RolloutStep::HandOver);
+            draft.step(Job::Rollout(RolloutStep::HandOver(member)));
             return transfer(draft, &leader, &voters);
         }
     }
-    draft.step(RolloutStep::Restart);
+    draft.step(Job::Rollout(RolloutStep::Restart(member)));
     draft.act(renew(draft, pod, due, Cost::Vote { of: voters }));
 }

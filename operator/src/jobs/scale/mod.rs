@@ -3,32 +3,28 @@
 pub mod joining;
 
 use crds::MemberId;
-use crds::status::OperationKind;
+use crds::job::{Job, JoinStep, LeaveStep};
 
-use super::change::{Change, without};
+use super::budget;
+use super::change::{Change, is_gone, set_voters};
 use super::draft::Draft;
-use super::steps::ChangeStep;
-use super::waiting::Waiting;
 use crate::world::Leader;
+use joining::Joining;
 
 pub fn begin(draft: &mut Draft<'_>, leader: &Leader<'_>) {
-    let voters = &leader.raft.membership.voters;
-    let (wanted, have) = (draft.replicas(), voters.len());
-    if wanted > have {
-        draft.begin(OperationKind::ScaleOut, ChangeStep::Reserve, Vec::new());
-        return;
+    let Some(count) = leader.voters().len().checked_sub(draft.replicas()) else {
+        return draft.begin(Job::ScaleOut(JoinStep::Reserve));
+    };
+    let old = victims(draft, leader, count);
+    if Change::new(*leader, &[], &old).can_commit(draft) {
+        draft.begin(Job::ScaleIn(LeaveStep::CloseBudget(old)));
     }
-    let victims = victims(draft, leader, have - wanted);
-    if let Some((alive, needed)) = leader.shortage(&without(voters, &victims)) {
-        return draft.wait(Waiting::QuorumForRemoval { alive, needed });
-    }
-    draft.begin(OperationKind::ScaleIn, ChangeStep::CloseBudget, victims);
 }
 
 /// Returns the members that leave in a scale-in: the unhealthy first, then from the most crowded zone, then the
 /// youngest.
 fn victims(draft: &Draft<'_>, leader: &Leader<'_>, count: usize) -> Vec<MemberId> {
-    let mut remaining = leader.raft.membership.voters.clone();
+    let mut remaining = leader.voters().clone();
     let zone = |member: &MemberId| {
         let pod = draft.observed.pod_of(*member)?;
         pod.zone.as_ref().or(pod.node.as_ref())
@@ -49,18 +45,53 @@ fn victims(draft: &Draft<'_>, leader: &Leader<'_>, count: usize) -> Vec<MemberId
     chosen
 }
 
-/// Whether the spec asks for fewer members than a scale-out leads to, or a new member has failed.
-pub fn is_out_unwanted(draft: &mut Draft<'_>, change: &Change<'_>) -> bool {
-    // Until the members are reserved, the spec may change their number.
-    let wanted = change.leader.raft.membership.voters.len() + change.new.len().max(1);
-    draft.replicas() < wanted || joining::has_failed(draft, change)
+/// Whether a scale-out is done, or is unwanted and has left nothing to undo.
+pub fn is_out_over(draft: &mut Draft<'_>, leader: Leader<'_>, step: &JoinStep) -> bool {
+    let joining = Joining::new(leader, step, &[]);
+    joining.is_made() || is_out_unwanted(draft, &joining) && joining.never_joined()
 }
 
-/// Whether a scale-in that has removed nobody leads to another size than the spec asks for. It is also unwanted if a
-/// voter that was to remain has been lost since: a new scale-in removes the lost voter first.
-pub fn is_in_unwanted(draft: &Draft<'_>, change: &Change<'_>) -> bool {
-    let voters = &change.leader.raft.membership.voters;
-    let is_outdated = change.leader.shortage(&change.voters()).is_some();
-    let is_untouched = change.old.iter().all(|victim| voters.contains(victim));
-    is_untouched && (is_outdated || draft.replicas() + change.old.len() != voters.len())
+/// Whether the spec asks for fewer members than a scale-out leads to, or a new member has failed.
+fn is_out_unwanted(draft: &mut Draft<'_>, joining: &Joining<'_>) -> bool {
+    // The number of new members follows the spec until they are reserved.
+    let Change { leader, new, .. } = joining.change;
+    draft.replicas() < leader.voters().len() + new.len().max(1) || joining.has_failed(draft)
+}
+
+/// Takes the next step of a scale-out.
+pub fn add(draft: &mut Draft<'_>, leader: Leader<'_>, step: &JoinStep) {
+    let joining = Joining::new(leader, step, &[]);
+    let is_unwanted = is_out_unwanted(draft, &joining);
+    let next = joining.advance(draft, is_unwanted);
+    draft.step(Job::ScaleOut(next));
+}
+
+/// Whether a scale-in is done, or has removed nobody and is unwanted. It is unwanted if the spec asks for another
+/// size, or if a voter that was to remain has been lost since: a new scale-in removes the lost voter first.
+pub fn is_in_over(draft: &Draft<'_>, leader: Leader<'_>, step: &LeaveStep) -> bool {
+    let (old, voters) = (step.members(), leader.voters());
+    let change = Change::new(leader, &[], old);
+    if change.is_made() {
+        return old.iter().all(|old| is_gone(draft, *old));
+    }
+    let is_outdated = leader.shortage(&change.voters()).is_some();
+    let is_untouched = old.iter().all(|victim| voters.contains(victim));
+    is_untouched && (is_outdated || draft.replicas() + old.len() != voters.len())
+}
+
+/// Takes the next step of a scale-in. `retirement` sees to the volumes and pods of the members that have left.
+pub fn remove(draft: &mut Draft<'_>, leader: Leader<'_>, step: &LeaveStep) {
+    let change = Change::new(leader, &[], step.members());
+    let next = if change.is_made() {
+        LeaveStep::Retire
+    } else if !change.can_commit(draft) {
+        return;
+    } else if !budget::is_closed(draft) {
+        LeaveStep::CloseBudget
+    } else if set_voters(draft, &leader, change.voters()) {
+        LeaveStep::Remove
+    } else {
+        LeaveStep::HandOver
+    };
+    draft.step(Job::ScaleIn(next(change.old.to_vec())));
 }

@@ -24,7 +24,7 @@ impl World {
         let callers = seen.spec.access.iter().flat_map(|access| &access.rules);
         let mut callers = callers.flat_map(|rule| &rule.to);
         let is_wrong = callers.any(|caller| caller.service_account.as_deref() == Some("wrong"));
-        self.objects.rules.told = Some(Told {
+        self.objects.answers.told_rules = Some(Told {
             incarnation: config.voters.first().map_or(0, |voter| voter.incarnation()),
             rules,
             refused: is_wrong.then(|| "rules[0] is wrong".into()),

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use operator::actions::{Action, BackupAction};
 use operator::world::backups::{
-    About, Ask, Backup, Facts, Failure, Heard, Order, Pruned, Shipped, Verdict, Writing,
+    About, Ask, Backup, Failure, Heard, Order, Pruned, Shipped, Verdict, Writing,
 };
 use operator::world::{DrillPod, Life};
 
@@ -148,7 +148,7 @@ impl World {
                     .expect("it serves");
                 assert_eq!(lineage.cluster_id, identity.cluster_id);
                 if self.bucket.has_no_room_for_drills {
-                    self.objects.refused_drill = Some(operator::world::Refused {
+                    self.objects.answers.refused_drill = Some(operator::world::Refused {
                         about,
                         words: "exceeded quota".into(),
                         at: given,
@@ -372,21 +372,27 @@ impl World {
         });
     }
 
-    fn facts(&self, member: MemberId, index: u64, taken_at: Timestamp) -> Facts {
+    fn facts(
+        &self,
+        member: MemberId,
+        index: u64,
+        taken_at: Timestamp,
+    ) -> Box<TaskStoreBackupStatus> {
         let volume = self.objects.volume_of(member).expect("it serves");
-        Facts {
-            lineage: Lineage {
+        Box::new(TaskStoreBackupStatus {
+            lineage: Some(Lineage {
                 cluster_id: volume.cluster_id.clone(),
                 incarnation: member.incarnation(),
-            },
-            log_id: LogId { term: 1, index },
-            taken_at,
-            member,
-            bytes: 100,
-            tasks: index,
-            state_hash: "5a".into(),
-            checksum: format!("c{index}"),
-        }
+            }),
+            log_id: Some(LogId { term: 1, index }),
+            taken_at: Some(Time(taken_at)),
+            member: Some(member),
+            bytes: Some(100),
+            tasks: i64::try_from(index).ok(),
+            state_hash: Some("5a".into()),
+            checksum: Some(format!("c{index}")),
+            ..Default::default()
+        })
     }
 
     fn pruned(&mut self) -> Pruned {

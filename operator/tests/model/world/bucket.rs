@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use crds::cluster::VolumePolicy;
 use crds::destination::{Destination, Lineage};
 use crds::restore::{BucketSource, RestoreUpto};
-use crds::status::{LogId, OperationKind, Restored};
+use crds::status::{LogId, Membership, OperationKind, Restored};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use operator::world::{Filled, Membership, Observed, Restore, RestoreOrder, Start};
+use operator::world::{Filled, Observed, Restore, RestoreOrder, Start};
 
 use super::World;
 
@@ -47,7 +47,7 @@ impl World {
         let status = cluster.status.as_ref();
         let operation = status.and_then(|status| status.operation.as_ref());
         let has_begun = status.is_some_and(|status| status.identity.is_some())
-            && operation.is_none_or(|operation| operation.kind != OperationKind::Restore);
+            && operation.is_none_or(|operation| operation.job.kind() != OperationKind::Restore);
         match (has_begun, &self.objects.restore) {
             (true, _) => None,
             (false, None) => Some(Restore::Missing),
@@ -87,7 +87,6 @@ impl World {
             let config = Membership {
                 voters: BTreeSet::from([member]),
                 log_id: LAST,
-                is_committed: true,
                 ..Membership::default()
             };
             disk.stamped = true;

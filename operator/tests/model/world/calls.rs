@@ -20,8 +20,8 @@ pub struct Called {
 fn watched(seen: &View) -> View {
     let mut seen = seen.clone();
     seen.1.credentials = Credentials::default();
-    seen.1.refused_growth.clear();
-    seen.1.rules = Default::default();
+    seen.1.answers.refused_growth.clear();
+    (seen.1.signer, seen.1.answers.told_rules) = Default::default();
     seen.1.backups.in_use.clear();
     seen.1.backups.is_any_in_use = false;
     seen

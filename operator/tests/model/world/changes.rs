@@ -1,9 +1,10 @@
 //! Models Raft's membership changes, and checks which members may be added and removed.
 
-use operator::world::{Guard, Membership, VolumeState};
+use operator::world::{Guard, VolumeState};
 use std::collections::BTreeSet;
 
-use crds::status::OperationKind;
+use crds::job::JoinStep;
+use crds::status::{Membership, OperationKind};
 use crds::{MemberId, TaskStoreCluster, TaskStoreClusterStatus};
 use jiff::{SignedDuration, Timestamp};
 
@@ -72,7 +73,7 @@ impl World {
         let mut status = seen.status.clone().unwrap_or_default();
         let is_spread = is_spread(&status);
         let operation = status.operation.as_mut().ok_or(Refused("no operation"))?;
-        if operation.kind == OperationKind::Replace && !is_spread {
+        if operation.job.kind() == OperationKind::Replace && !is_spread {
             let begun = operation.started_at.0;
             self.replacements.insert(operation.id.clone(), begun);
             let is_near =
@@ -81,8 +82,8 @@ impl World {
             let most = usize::try_from(seen.spec.replacement.max_per_hour).unwrap_or(0);
             assert!(near <= most, "{near} replacements begin within an hour");
         }
-        operation.members = self.raft.reserve(&operation.id, count);
-        operation.step = crds::status::Step::CreateMembers;
+        let new = self.raft.reserve(&operation.id, count);
+        *operation.job.joining().expect("it adds members") = JoinStep::CreateMembers(new);
         self.recheck_cluster(seen)?;
         self.write_status(status);
         Ok(())
@@ -151,13 +152,13 @@ impl World {
         );
         next.learners.retain(|learner| !voters.contains(learner));
         if !next.is_joint() {
-            next.outgoing = std::mem::replace(&mut next.voters, voters.clone());
+            next.joint = std::mem::replace(&mut next.voters, voters.clone());
             self.commit(next.clone());
             if self.raft.is_caller_gone {
                 return Ok(());
             }
         }
-        next.outgoing.clear();
+        next.joint.clear();
         self.commit(next);
         self.referee_quorum("the voters were set");
         Ok(())
@@ -175,7 +176,10 @@ impl World {
         let status = status.expect("it was written");
         let is_spread = is_spread(&status);
         let operation = status.operation;
-        let operation = operation.expect("voters are exchanged by an operation");
+        let operation = operation
+            .expect("voters are exchanged by an operation")
+            .job
+            .fields();
         assert_eq!(operation.kind, OperationKind::Replace);
         assert_eq!((added.len(), removed.len()), (1, 1), "one for one");
         assert_eq!(added, operation.members.as_slice());

@@ -10,7 +10,7 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use operator::actions::{
     Action, BackupAction, CertificateAction, Cost, Fixture, MemberAction, ObjectAction, Owned,
-    PodAction, PodEnd, VolumeAction,
+    PodAction, PodEnd, Recheck, VolumeAction,
 };
 use operator::observe::objects;
 use operator::resources::placement::Place;
@@ -46,12 +46,19 @@ impl World {
                 .objects
                 .budget
                 .as_ref()
-                .is_some_and(|budget| budget.allows(voters, self.objects.pods.values()));
+                .is_some_and(|budget| budget.allows(voters, &self.pods()));
             if !is_closed {
                 return Err(Refused("the budget is open"));
             }
         }
-        if let Some((from, to)) = action.succession() {
+        for fact in action.row().rechecks {
+            let Recheck::EarlierPodsGone {
+                source: from,
+                new: to,
+            } = fact
+            else {
+                continue;
+            };
             let accepted = &seen.0.spec.recovery.accept_unconfirmed;
             let pods = self.objects.pods.values().map(|pod| pod.member);
             let mut earlier = pods.filter(|member| member.incarnation() < to.incarnation());
@@ -301,7 +308,7 @@ impl World {
                     if *why == PodEnd::GoesBack {
                         let status = self.cluster.as_ref().and_then(|known| known.status.clone());
                         let operation = status.and_then(|status| status.operation);
-                        let kind = operation.map(|operation| operation.kind);
+                        let kind = operation.map(|operation| operation.job.kind());
                         assert_eq!(kind, Some(OperationKind::RestoreInPlace));
                     }
                     if *why == PodEnd::Ended {
@@ -462,7 +469,7 @@ impl World {
         if let Cost::Vote { of } = cost
             && of.len() > 1
         {
-            let pods = self.objects.pods.values();
+            let pods = &self.pods();
             let budget = self.objects.budget.as_ref();
             if !budget.is_some_and(|budget| budget.spares(member, of, pods)) {
                 return Err(Refused("the budget is open or not all others are up"));
@@ -481,6 +488,10 @@ impl World {
             );
         }
         Ok(())
+    }
+
+    fn pods(&self) -> Vec<operator::world::Pod> {
+        self.objects.pods.values().cloned().collect()
     }
 
     fn is_told_paused(&self) -> bool {
@@ -568,9 +579,6 @@ impl World {
             .cluster_id
             .clone();
         let volume = self.objects.volume_of(member).expect("checked");
-        let operation = cluster.status.as_ref();
-        let operation = operation.and_then(|status| status.operation.as_ref());
-        let joins = operation.filter(|operation| operation.members.contains(&member));
         let identity = resources::pod::Identity {
             cluster_id: &cluster_id,
             member,
@@ -579,10 +587,7 @@ impl World {
             restore: observed
                 .restore_order(cluster)
                 .filter(|_| start == Start::Restore),
-            place: Place {
-                replaces: joins.and_then(|operation| operation.replaces),
-                has_zones: observed.has_zones,
-            },
+            place: Place::of(cluster, observed, member),
         };
         assert_eq!(identity.restore.is_some(), start == Start::Restore);
         let image = resources::pod::image(cluster, &observed.default_image);

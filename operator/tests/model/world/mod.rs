@@ -267,8 +267,8 @@ impl World {
     /// Ends the operator, and lets a new process take over.
     pub fn replace_operator(&mut self) {
         self.objects.credentials = Credentials::default();
-        self.objects.refused_growth.clear();
-        self.objects.rules = Default::default();
+        self.objects.answers.refused_growth.clear();
+        (self.objects.signer, self.objects.answers.told_rules) = Default::default();
         self.objects.backups.orders = Orders::default();
         self.is_new_process = true;
         self.called = None;
@@ -351,6 +351,10 @@ impl World {
     }
 
     pub fn write_status(&mut self, status: crds::TaskStoreClusterStatus) {
+        let stored = serde_json::json!({"operation": status.operation});
+        let read: crds::TaskStoreClusterStatus = serde_json::from_value(stored).expect("a status");
+        let jobs = [&read, &status].map(|it| it.operation.as_ref().map(|it| &it.job));
+        assert_eq!(jobs[0], jobs[1], "the next operator reads another job");
         let version = self.fresh("v");
         let identity = status.identity.as_ref();
         self.objects.cluster_id = identity.map(|identity| identity.cluster_id.clone());
@@ -694,7 +698,7 @@ fn describe(cluster: &TaskStoreCluster, thought: &Plan) -> String {
         ));
     }
     if old.operation != new.operation {
-        words.push(match &new.operation {
+        words.push(match new.operation.as_ref().map(|it| it.job.fields()) {
             Some(operation) => format!(
                 "operation {:?} at {:?} of [{}]",
                 operation.kind,

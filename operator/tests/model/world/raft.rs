@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crds::MemberId;
 use crds::destination::Lineage;
-use crds::status::{Health, LogId};
+use crds::status::{Health, LogId, Membership};
 use operator::world::{
-    Filled, Life, Link, Member, Membership, Observed, Peer, Phase, Pod, PodPhase,
-    Raft as RaftReport, Reach, Report, Start,
+    Filled, Life, Link, Member, Observed, Phase, Pod, PodPhase, Raft as RaftReport, Reach, Report,
+    Start,
 };
 
 use super::work::held;
@@ -105,7 +105,7 @@ pub fn serves(objects: &Observed, disks: &BTreeMap<String, Disk>, member: Member
 /// Whether a quorum of every half of the configuration is up.
 pub fn has_quorum(objects: &Observed, disks: &BTreeMap<String, Disk>, config: &Membership) -> bool {
     let is_up = |voter: &&MemberId| serves(objects, disks, **voter);
-    [&config.voters, &config.outgoing]
+    [&config.voters, &config.joint]
         .into_iter()
         .filter(|half| !half.is_empty())
         .all(|half| half.iter().filter(is_up).count() * 2 > half.len())
@@ -161,7 +161,6 @@ impl Raft {
                     term: self.term,
                     index: self.index,
                 },
-                is_committed: true,
                 ..Membership::default()
             };
             self.given.insert(pod.member);
@@ -248,7 +247,7 @@ impl Raft {
             disk.is_some_and(|disk| disk.is_fenced)
         };
         let has_quorum = has_quorum(objects, disks, &config);
-        let voters = || config.voters.iter().chain(&config.outgoing).copied();
+        let voters = || config.voters.iter().chain(&config.joint).copied();
         let keeps = self.leader.is_some_and(|leader| {
             voters().any(|voter| voter == leader) && up.contains(&leader) && !is_fenced(leader)
         });
@@ -311,11 +310,7 @@ impl Raft {
 
     pub fn commit(&mut self, mut next: Membership) {
         let before = self.config.clone().unwrap_or_default();
-        let members = next
-            .voters
-            .iter()
-            .chain(&next.outgoing)
-            .chain(&next.learners);
+        let members = next.voters.iter().chain(&next.joint).chain(&next.learners);
         for member in members.copied().filter(|member| !before.contains(*member)) {
             let is_reserved = self
                 .reserved
@@ -333,7 +328,6 @@ impl Raft {
             term: self.term,
             index: self.index,
         };
-        next.is_committed = true;
         self.config = Some(next);
     }
 
@@ -401,7 +395,7 @@ impl Raft {
                 .voters
                 .iter()
                 .chain(&config.learners)
-                .chain(&config.outgoing);
+                .chain(&config.joint);
             others
                 .filter(|other| **other != pod.member)
                 .map(|other| {
@@ -412,19 +406,12 @@ impl Raft {
                     } else {
                         Health::CaughtUp
                     };
-                    (
-                        *other,
-                        Peer {
-                            health,
-                            ready: true,
-                        },
-                    )
+                    (*other, health)
                 })
                 .collect()
         };
         Report {
             phase,
-            cluster_id: pod.cluster_id.clone(),
             member: pod.member,
             volume_uid: if disk.stamped {
                 volume_uid.to_owned()
@@ -433,7 +420,6 @@ impl Raft {
             },
             version: "1".into(),
             initialized: disk.known.is_some(),
-            ready: pod.ready,
             damage: disk.damage.clone().unwrap_or_default(),
             raft: disk
                 .known
@@ -453,6 +439,7 @@ impl Raft {
                     } else {
                         known.clone()
                     },
+                    is_committed: true,
                     peers: if leads {
                         self.config.as_ref().map(peers).unwrap_or_default()
                     } else {

@@ -1,11 +1,7 @@
 //! Creates an API server that the test implements, and an operator's context for it.
 
-use operator::clients::members::Members;
-use operator::clients::orders::Orders;
 use operator::context::Context;
-use operator::events::Events;
 use operator::leadership::Role;
-use operator::metrics::Metrics;
 
 /// Serves these answers, and returns how to connect to them.
 pub async fn config(answers: axum::Router) -> kube::Config {
@@ -21,16 +17,6 @@ pub async fn context(answers: axum::Router) -> Context {
     let client = kube::Client::try_from(config(answers).await).unwrap();
     let (wake, _) = tokio::sync::mpsc::channel(1);
     let (_, role) = tokio::sync::watch::channel(Role::Leading);
-    Context {
-        client: client.clone(),
-        members: Members::new(wake.clone()),
-        orders: Orders::new(wake),
-        metrics: Metrics::default(),
-        events: Events::new(client, "test".into()),
-        role,
-        default_image: "taskstore:1".into(),
-        lives: Default::default(),
-        signer: Default::default(),
-        held: Default::default(),
-    }
+    let (name, image) = ("test".into(), "taskstore:1".into());
+    Context::new(client, name, role, wake, image, Default::default())
 }

@@ -63,7 +63,7 @@ impl World {
         assert!(bytes > volume.requested_bytes, "a volume only grows");
         assert!(volume.capacity_bytes.is_some(), "only a bound claim grows");
         if self.has_fixed_volumes {
-            self.objects.refused_growth.insert(member, refused);
+            self.objects.answers.refused_growth.insert(member, refused);
             return Ok(());
         }
         (volume.version, volume.requested_bytes) = (fresh, bytes);

@@ -35,7 +35,7 @@ impl Raft {
         let keeps_up = |member: &MemberId| {
             serves(objects, disks, *member) && (*member == leader || !self.slow.contains(member))
         };
-        let halves = [&config.voters, &config.outgoing];
+        let halves = [&config.voters, &config.joint];
         let is_held = halves
             .iter()
             .filter(|half| !half.is_empty())

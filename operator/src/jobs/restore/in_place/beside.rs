@@ -1,6 +1,7 @@
 //! The steps of a restore in place that run while the store serves: before it goes back, and once it has.
 
 use crds::backup::BackupPhase;
+use crds::job::{InPlaceStep, Job, Ordered};
 use crds::restore::RestorePhase;
 use crds::status::Restored;
 use crds::{MemberId, TaskStoreRestoreStatus, names};
@@ -8,54 +9,44 @@ use crds::{MemberId, TaskStoreRestoreStatus, names};
 use crate::actions::{BackupAction, PodAction, PodEnd, VolumeAction};
 use crate::jobs::care::healing;
 use crate::jobs::draft::Draft;
-use crate::jobs::restore;
-use crate::jobs::restore::in_place::orders::{is_spare, no_way_back, note, note_waits, ours, tell};
+use crate::jobs::restore::in_place::orders::{no_way_back, note, note_waits, ours, spare, tell};
 use crate::jobs::roster::Seat;
-use crate::jobs::steps::InPlaceStep;
 use crate::jobs::waiting::Waiting;
 use crate::world::backups::Backup;
-use crate::world::{Filled, InPlace, Life, Phase, Report, Start, Trouble, short};
+use crate::world::{Filled, InPlace, Life, Phase, Report, Start, Trouble, cluster_name, short};
 
-/// The next step while everything else of the store goes on.
+/// Takes the next step while everything else of the store goes on.
 pub fn prepare(draft: &mut Draft<'_>) {
     match ours(draft) {
-        Some((InPlaceStep::Fill, new, Some(order))) => fill(draft, order, new),
-        Some((InPlaceStep::Fill, new, None)) => take_back(draft, new),
-        Some((InPlaceStep::Start, new, order)) => end(draft, order, new),
+        Some((InPlaceStep::Fill(job), Some(order))) => fill(draft, order, job),
+        Some((InPlaceStep::Fill(job), None)) => take_back(draft, job.new),
+        Some((InPlaceStep::Start(job), order)) => end(draft, order, job.new),
         // `switch` takes these steps.
-        Some((InPlaceStep::StopMembers | InPlaceStep::Retire, ..)) | None => {}
+        Some((InPlaceStep::StopMembers(_) | InPlaceStep::Retire(_), _)) | None => {}
     }
 }
 
-/// A new member reads the bucket into a volume of its own.
-fn fill(draft: &mut Draft<'_>, order: &InPlace, new: MemberId) {
+/// Has a new member read the bucket into a volume of its own.
+fn fill(draft: &mut Draft<'_>, order: &InPlace, job @ Ordered { new, .. }: Ordered) {
     let observed = draft.observed;
     if draft.leader.is_none() {
         // Members of an earlier try are retired only by a leader, and may hold the only place that this one fits on.
-        let before = observed.pods.values().filter(|pod| {
-            pod.start == Start::Restore && pod.member != new && pod.life == Life::Present
-        });
-        for pod in before {
+        let pods = observed.present_pods();
+        for pod in pods.filter(|pod| pod.start == Start::Restore && pod.member != new) {
             draft.act(PodAction::Delete(pod.seen(), PodEnd::GivenUp));
         }
     }
-    match observed.volume_of(new) {
-        None if draft.recorded_volume(new).is_none() => {
-            restore::take_over(draft, new);
-            return note_waits(draft, order, RestorePhase::Restoring);
+    if spare(draft, new).is_none() {
+        match observed.volume_of(new).is_none() && draft.recorded_volume(new).is_none() {
+            true => draft.act(VolumeAction::Create(new)),
+            false => draft.wait(Waiting::VolumeLost(new)),
         }
-        Some(volume) if is_spare(draft, volume) => {}
-        _ => {
-            draft.wait(Waiting::VolumeLost(new));
-            return note_waits(draft, order, RestorePhase::Restoring);
-        }
+        return note_waits(draft, order, RestorePhase::Restoring);
     }
-    healing::certificate(draft, new);
-    healing::pod(draft, new, Start::Restore, Seat::Joining);
+    healing::start(draft, new, Start::Restore, Seat::Joining);
     let report = observed.report_of(new);
     let filled = report.and_then(|report| report.filled.clone());
-    let pod = observed.pod_of(new);
-    let waits = pod.filter(|pod| !pod.runs());
+    let waits = observed.pod_of(new).filter(|pod| !pod.runs());
     match (report, filled) {
         (Some(report), _) if report.phase == Phase::Damaged => {
             let damaged = Waiting::Damaged(new, report.damage.clone());
@@ -63,14 +54,15 @@ fn fill(draft: &mut Draft<'_>, order: &InPlace, new: MemberId) {
         }
         (_, Some(Filled::Outlived(highest))) if highest >= new.incarnation() => {
             // The next member gets a volume of its own, because none is handed on while the store serves.
-            let next = draft.next_member(highest);
-            if let Some(operation) = draft.plan.progress.operation.as_mut() {
-                operation.members = vec![next];
-            }
+            let new = draft.next_member(highest);
+            draft.step(Job::RestoreInPlace(InPlaceStep::Fill(Ordered {
+                new,
+                ..job
+            })));
         }
         (_, Some(Filled::Refused(words))) => note(draft, order, RestorePhase::Failed, words),
-        (Some(report), _) if report.begins_alone(new) => ready(draft, order, report),
-        // The store must not wait for ever with what it needs: no member is replaced meanwhile.
+        (Some(report), _) if report.begins_alone(new) => ready(draft, order, job, report),
+        // The restore must end some time, because no member is replaced meanwhile.
         (_, Some(Filled::Failing(words))) if draft.is_overdue() => {
             let words = format!("nothing was read from the bucket for long: {words}");
             note(draft, order, RestorePhase::Failed, words);
@@ -91,15 +83,14 @@ fn fill(draft: &mut Draft<'_>, order: &InPlace, new: MemberId) {
             if let Some(Filled::Reading { percent: 1.. }) = filled {
                 draft.put_off_deadline();
             }
-            let member = new;
-            draft.wait(Waiting::Restore { member, filled });
+            draft.wait(Waiting::Restore(new, filled));
             note_waits(draft, order, RestorePhase::Restoring);
         }
     }
 }
 
 /// Backs up the store as it is, once it is known what it goes back to, and then stops it.
-fn ready(draft: &mut Draft<'_>, order: &InPlace, report: &Report) {
+fn ready(draft: &mut Draft<'_>, order: &InPlace, job: Ordered, report: &Report) {
     if draft.leader.is_some() {
         draft.put_off_deadline();
     }
@@ -126,7 +117,7 @@ fn ready(draft: &mut Draft<'_>, order: &InPlace, report: &Report) {
         Safety::Failed(words) => (RestorePhase::Failed, Some(words)),
         Safety::Given if is_told(order, restored.as_ref()) => {
             draft.plan.progress.restored = restored;
-            return draft.step(InPlaceStep::StopMembers);
+            return draft.step(Job::RestoreInPlace(InPlaceStep::StopMembers(job)));
         }
         Safety::Given => (RestorePhase::Stopping, None),
     };
@@ -153,7 +144,7 @@ fn ends_before(draft: &Draft<'_>, order: &InPlace, restored: &Restored) -> Optio
     })
 }
 
-/// Whether its object says that the store stops now, and for what.
+/// Whether the TaskStoreRestore says that the store stops now, and for what.
 fn is_told(order: &InPlace, restored: Option<&Restored>) -> bool {
     let status = &order.status;
     status.phase == RestorePhase::Stopping && status.restored.as_ref() == restored
@@ -167,7 +158,7 @@ enum Safety {
 }
 
 fn back_up(draft: &mut Draft<'_>, order: &InPlace) -> Safety {
-    let cluster = draft.cluster.metadata.name.as_deref().unwrap_or_default();
+    let cluster = cluster_name(draft.cluster);
     // A backup that was asked for before the restore is meant to hold the store as it was.
     let is_wanted = |backup: &&Backup| {
         let scheduled_at = names::scheduled_at(cluster, draft.identity.incarnation, &backup.name);
@@ -211,7 +202,7 @@ fn take_back(draft: &mut Draft<'_>, new: MemberId) {
     // A volume that does not go is held by a pod, which the caches do not show yet.
     let is_held = pod.is_none() && volume.is_some_and(|volume| volume.life == Life::Deleting);
     let has_ended = !draft.end_pod(new, PodEnd::GivenUp);
-    if let Some(volume) = volume.filter(|volume| is_spare(draft, volume)) {
+    if let Some(volume) = spare(draft, new) {
         draft.act(VolumeAction::Delete(volume.seen()));
     } else if has_ended && !is_held && draft.withdraw_certificate(new) {
         draft.finish();

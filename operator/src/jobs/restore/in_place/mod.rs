@@ -16,14 +16,12 @@ mod orders;
 pub mod switch;
 
 use crds::TaskStoreRestoreStatus;
-use crds::destination::Lineage;
+use crds::job::{InPlaceStep, Job, Ordered};
 use crds::restore::RestorePhase;
-use crds::status::OperationKind;
 
 use crate::jobs::draft::Draft;
 use crate::jobs::restore::in_place::orders::{no_way_back, note, ours, write};
-use crate::jobs::steps::InPlaceStep;
-use crate::world::InPlace;
+use crate::world::{InPlace, cluster_name};
 
 /// Begins with the oldest order, when nothing else runs.
 pub fn begin(draft: &mut Draft<'_>) {
@@ -60,14 +58,11 @@ pub fn begin(draft: &mut Draft<'_>) {
     if let Some(words) = obstacle(draft) {
         return note(draft, next, RestorePhase::Pending, words);
     }
-    let above = order
-        .source
-        .lineage
-        .incarnation
-        .max(draft.identity.incarnation);
-    let members = vec![draft.next_member(above)];
-    let operation = draft.begin(OperationKind::RestoreInPlace, InPlaceStep::Fill, members);
-    operation.restore_uid = Some(next.uid.clone());
+    let restored = order.source.lineage.incarnation;
+    draft.begin(Job::RestoreInPlace(InPlaceStep::Fill(Ordered {
+        new: draft.next_member(restored.max(draft.identity.incarnation)),
+        restore_uid: next.uid.clone(),
+    })));
 }
 
 /// Whether the order names an earlier incarnation of the cluster.
@@ -107,12 +102,8 @@ fn show(draft: &mut Draft<'_>, order: &InPlace) {
 
 /// Returns why the order can never be carried out.
 fn refusal(draft: &Draft<'_>, order: &InPlace) -> Option<String> {
-    let is = Lineage {
-        cluster_id: draft.identity.cluster_id.clone(),
-        incarnation: draft.identity.incarnation,
-    };
-    let name = draft.cluster.metadata.name.as_deref().unwrap_or_default();
-    if order.identity != is {
+    let name = cluster_name(draft.cluster);
+    if order.identity != draft.identity.lineage() {
         return Some(format!(
             "cluster.inPlace.identity does not name the cluster {name} as it is now: its clusterId and incarnation are \
              in status.identity of the TaskStoreCluster"
@@ -132,14 +123,12 @@ fn refusal(draft: &Draft<'_>, order: &InPlace) -> Option<String> {
 
 /// Returns why a restore cannot begin yet.
 fn obstacle(draft: &Draft<'_>) -> Option<String> {
-    if let Some(operation) = draft.operation() {
-        let kind = operation.kind;
+    if let Some(kind) = draft.job().map(Job::kind) {
         return Some(format!(
             "waits for the operation {kind:?} of the cluster to end"
         ));
     }
-    let shipping = draft.observed.backups.orders.shipping.as_ref();
-    let shipping = shipping.and_then(|order| order.news());
+    let shipping = draft.orders().shipped();
     let problem = shipping.map(|news| news.problem.as_str());
     let problem = problem.filter(|words| !words.is_empty());
     let backup = draft.plan.backup();
@@ -148,7 +137,7 @@ fn obstacle(draft: &Draft<'_>) -> Option<String> {
     let is_behind = shipping.is_some_and(|news| !news.behind.is_zero());
     let is_unshipped = backup.unshipped_since.is_some() || !is_shipped || is_behind;
     if draft.leader.is_some() && (is_unshipped || problem.is_some()) {
-        // Otherwise, writes that are not in the bucket yet would be lost silently.
+        // A restore now would silently lose the writes that are not in the bucket yet.
         let says = problem.map_or(String::new(), |words| format!(", which says: {words}"));
         return Some(format!(
             "waits until the log is shipped{says}; with spec.backup.logShipping set to false the store goes back to what \

@@ -1,29 +1,28 @@
 //! Finds the TaskStoreRestore that a restore in place carries out, and writes its status.
 
 use crds::conditions::shortened;
+use crds::job::{InPlaceStep, Job};
 use crds::restore::{RestorePhase, RestoreUpto};
 use crds::{MemberId, TaskStoreRestoreStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::actions::BackupAction;
 use crate::jobs::draft::Draft;
-use crate::jobs::steps::{InPlaceStep, Steps};
 use crate::jobs::waiting::Waiting;
 use crate::world::{InPlace, Life, Volume, VolumeState};
 
-/// Returns the step of the restore in flight, the member that it is about, and its TaskStoreRestore: none if that object
-/// is deleted or has ended.
-pub fn ours<'a>(draft: &Draft<'a>) -> Option<(InPlaceStep, MemberId, Option<&'a InPlace>)> {
-    let operation = draft.operation()?;
-    let (step, new) = (InPlaceStep::of(operation)?, *operation.members.first()?);
-    Some((step, new, draft.observed.order_of(operation)))
+/// Returns the step of the restore in flight, and its TaskStoreRestore unless that is deleted or has ended.
+pub fn ours<'a>(draft: &Draft<'a>) -> Option<(InPlaceStep, Option<&'a InPlace>)> {
+    match draft.job()? {
+        Job::RestoreInPlace(step) => Some((step.clone(), draft.observed.order_of(step.ordered()))),
+        _ => None,
+    }
 }
 
-/// Whether a volume was made for the new member, and is not a part of the store yet.
-pub fn is_spare(draft: &Draft<'_>, volume: &Volume) -> bool {
-    volume.life == Life::Present
-        && volume.state == VolumeState::Unformatted
-        && draft.is_the_one(volume)
+/// Returns the volume that was made for the new member, while it is not a part of the store yet.
+pub fn spare<'a>(draft: &Draft<'a>, new: MemberId) -> Option<&'a Volume> {
+    let volume = draft.own_volume(new);
+    volume.filter(|it| it.life == Life::Present && it.state == VolumeState::Unformatted)
 }
 
 /// Returns why the order makes no sense: it takes a store that serves to the end of its own log.

@@ -1,31 +1,27 @@
 //! Switches from the old store to the restored one. Neither serves meanwhile.
 
-use crds::MemberId;
+use crds::job::{InPlaceStep, Job, Ordered};
 use crds::restore::RestorePhase;
 
 use crate::actions::{PodEnd, VolumeAction};
 use crate::jobs::draft::Draft;
 use crate::jobs::recover::incarnation;
-use crate::jobs::restore::in_place::orders::{is_spare, note_waits, ours};
-use crate::jobs::steps::InPlaceStep;
+use crate::jobs::restore::in_place::orders::{note_waits, ours, spare};
 use crate::jobs::waiting::Waiting;
 use crate::world::VolumeState;
 
 /// Takes the next step of the switch. Returns true while nothing else may be planned.
 pub fn plan(draft: &mut Draft<'_>) -> bool {
-    let Some((step, new, order)) = ours(draft) else {
-        return false;
-    };
-    let phase = match step {
-        InPlaceStep::StopMembers => {
-            stop(draft, new);
-            RestorePhase::Stopping
+    let (phase, order) = match ours(draft) {
+        Some((InPlaceStep::StopMembers(job), order)) => {
+            stop(draft, job);
+            (RestorePhase::Stopping, order)
         }
-        InPlaceStep::Retire => {
-            retire(draft, new);
-            RestorePhase::Starting
+        Some((InPlaceStep::Retire(job), order)) => {
+            retire(draft, job);
+            (RestorePhase::Starting, order)
         }
-        InPlaceStep::Fill | InPlaceStep::Start => return false,
+        Some((InPlaceStep::Fill(_) | InPlaceStep::Start(_), _)) | None => return false,
     };
     if let Some(order) = order {
         note_waits(draft, order, phase);
@@ -34,9 +30,8 @@ pub fn plan(draft: &mut Draft<'_>) -> bool {
 }
 
 /// Deletes every pod, and waits until those of the old members are gone.
-fn stop(draft: &mut Draft<'_>, new: MemberId) {
-    let volume = draft.observed.volume_of(new);
-    if !volume.is_some_and(|volume| is_spare(draft, volume)) {
+fn stop(draft: &mut Draft<'_>, job @ Ordered { new, .. }: Ordered) {
+    if spare(draft, new).is_none() {
         // The restored volume is gone, so the old members return and the restore begins anew.
         draft.plan.progress.restored = None;
         return draft.finish();
@@ -45,12 +40,12 @@ fn stop(draft: &mut Draft<'_>, new: MemberId) {
     draft.end_pod(new, PodEnd::Rewritten);
     if incarnation::are_gone(draft, new, new, PodEnd::GoesBack) {
         incarnation::raise(draft, &draft.identity.cluster_id, new);
-        draft.step(InPlaceStep::Retire);
+        draft.step(Job::RestoreInPlace(InPlaceStep::Retire(job)));
     }
 }
 
 /// Marks the restored volume as the store's, and retires all others.
-fn retire(draft: &mut Draft<'_>, new: MemberId) {
+fn retire(draft: &mut Draft<'_>, job @ Ordered { new, .. }: Ordered) {
     // Another operator may have created an old pod again, because it acted late.
     if !incarnation::are_gone(draft, new, new, PodEnd::GoesBack) {
         return;
@@ -61,8 +56,8 @@ fn retire(draft: &mut Draft<'_>, new: MemberId) {
             draft.act(VolumeAction::MarkFormatted(volume.seen()));
         }
         Some(_) => {
-            if incarnation::retire_others(draft, new, Some(new)) {
-                draft.step(InPlaceStep::Start);
+            if incarnation::retire_others(draft, new, None, Some(new)) {
+                draft.step(Job::RestoreInPlace(InPlaceStep::Start(job)));
             }
         }
     }

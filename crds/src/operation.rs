@@ -1,0 +1,161 @@
+//! The operation in flight, and its form in status. A schema of Kubernetes cannot say which fields go with which step,
+//! so status has the fields of all jobs side by side. Only this file and `job` know that form.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use schemars::JsonSchema;
+use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::job::{Fields, Job, OperationKind, Step};
+use crate::names::MemberId;
+
+/// A job in flight. A cluster has at most one.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(into = "StoredOperation")]
+pub struct Operation {
+    /// Member numbers are reserved under this id, so a retry gets the same numbers again.
+    pub id: String,
+    pub job: Job,
+    pub started_at: Time,
+    /// When the operation is overdue.
+    pub deadline: Option<Time>,
+}
+
+/// An operation in flight. A cluster has at most one.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct StoredOperation {
+    /// Id of the operation. Member numbers are reserved under it, so a retry gets the same numbers again.
+    #[schemars(length(max = 64))]
+    id: String,
+    /// Kind of operation: Bootstrap, Adopt, ScaleOut, ScaleIn, Replace, Rollout, Recover, Restore,
+    /// RestoreInPlace or RecoverClaims.
+    kind: OperationKind,
+    /// The current step; the condition Progressing says what it waits for.
+    step: Step,
+    /// The members that are added or removed; in a rollout, the one being restarted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    members: Vec<MemberId>,
+    /// In a Replace, the member that is replaced, because it is lost or shares its node with another voter.
+    /// In a Recover or RecoverClaims, the member whose volume the new member takes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    replaces: Option<MemberId>,
+    /// In a RestoreInPlace, the UID of the TaskStoreRestore that has ordered it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 36))]
+    restore_uid: Option<String>,
+    /// When the operation was first recorded; a new operator does not reset it.
+    started_at: Time,
+    /// When the condition Progressing reports the operation as overdue. The operation still continues.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    deadline: Option<Time>,
+}
+
+impl From<Operation> for StoredOperation {
+    fn from(operation: Operation) -> Self {
+        let fields = operation.job.fields();
+        Self {
+            id: operation.id,
+            kind: fields.kind,
+            step: fields.step,
+            members: fields.members,
+            replaces: fields.replaces,
+            restore_uid: fields.restore_uid,
+            started_at: operation.started_at,
+            deadline: operation.deadline,
+        }
+    }
+}
+
+/// Reads `status.operation`. Fields that make no job count as no operation: no operator writes such fields, and an
+/// error would end the watch of all clusters.
+pub(crate) fn read<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Operation>, D::Error> {
+    Ok(
+        Option::deserialize(from)?.and_then(|stored: StoredOperation| {
+            // Operators from before `restoreUid` wrote the UID into the id.
+            let in_id = stored.id.strip_prefix("restore-").map(str::to_owned);
+            let job = Job::read(&Fields {
+                kind: stored.kind,
+                step: stored.step,
+                members: stored.members,
+                replaces: stored.replaces,
+                restore_uid: stored.restore_uid.or(in_id),
+            })?;
+            Some(Operation {
+                id: stored.id,
+                job,
+                started_at: stored.started_at,
+                deadline: stored.deadline,
+            })
+        }),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use crate::TaskStoreClusterStatus;
+
+    /// Reads an operation with these fields from a status, and writes it again.
+    fn again(mut fields: Value) -> (Value, Value) {
+        fields["startedAt"] = json!("2026-01-31T12:00:00Z");
+        let status = json!({ "operation": fields });
+        let status: TaskStoreClusterStatus = serde_json::from_value(status).expect("a status");
+        (fields, json!(status)["operation"].take())
+    }
+
+    /// The rows are all forms that any release has written.
+    #[test]
+    fn every_stored_operation_is_read_and_written_as_it_was() {
+        let (one, two) = (json!({"members": [4]}), json!({"members": [4, 5]}));
+        let heir = json!({"members": [4], "replaces": 2});
+        let ordered = json!({"members": [4], "restoreUid": "uid"});
+        let joins = "CreateMembers AddLearners CatchUp Promote HandOver Retire";
+        for (kind, steps, data) in [
+            ("Bootstrap", "Format Initialize", &two),
+            ("Adopt", "Inspect Start", &two),
+            ("ScaleOut", "Reserve", &json!({})),
+            ("ScaleOut", joins, &two),
+            ("ScaleIn", "CloseBudget HandOver Remove Retire", &two),
+            ("Replace", "Reserve", &json!({"replaces": 2})),
+            ("Replace", joins, &heir),
+            ("Rollout", "CloseBudget HandOver Restart Rejoin", &one),
+            ("Recover", "StopMembers Rewrite Start", &heir),
+            ("RecoverClaims", "Rewrite Start", &heir),
+            ("Restore", "Fill Start", &one),
+            ("Restore", "Fill Start", &heir),
+            ("RestoreInPlace", "Fill StopMembers Retire Start", &ordered),
+        ] {
+            for step in steps.split(' ') {
+                let mut fields = data.clone();
+                (fields["kind"], fields["step"]) = (json!(kind), json!(step));
+                (fields["id"], fields["deadline"]) =
+                    (json!("restore-2"), json!("2026-01-31T12:10:00Z"));
+                let (stored, written) = again(fields);
+                assert_eq!(written, stored);
+            }
+        }
+    }
+
+    #[test]
+    fn the_first_release_named_the_restore_in_the_id() {
+        let (mut stored, written) = again(json!({
+            "id": "restore-uid-7", "kind": "RestoreInPlace", "step": "Retire", "members": [4],
+        }));
+        stored["restoreUid"] = json!("uid-7");
+        assert_eq!(written, stored);
+    }
+
+    #[test]
+    fn a_step_without_its_data_or_of_another_job_is_no_operation() {
+        for fields in [
+            json!({"id": "a", "kind": "Recover", "step": "Rewrite", "members": [4]}),
+            json!({"id": "a", "kind": "Rollout", "step": "Restart"}),
+            json!({"id": "a", "kind": "ScaleOut", "step": "CatchUp"}),
+            json!({"id": "a", "kind": "ScaleIn", "step": "Fill", "members": [4]}),
+        ] {
+            assert_eq!(again(fields).1, Value::Null);
+        }
+    }
+}
