@@ -119,29 +119,23 @@ impl Authorities {
     /// Returns the next state of the rotation. `next` makes the new CA, with the `spec.tls.rotate` that it is
     /// for. It is called only when a rotation begins.
     pub fn advanced<E>(
-        self,
+        mut self,
         next: impl FnOnce() -> Result<(Pair, Option<String>), E>,
     ) -> Result<Self, E> {
-        Ok(match self.other {
+        self.other = match self.other {
             None => {
                 let (next, made_for) = next()?;
-                Self {
-                    signer: self.signer,
-                    other: Some(Other::Next(next)),
-                    made_for,
-                }
+                self.made_for = made_for;
+                Some(Other::Next(next))
             }
-            Some(Other::Next(next)) => Self {
-                signer: next,
-                other: Some(Other::Previous(self.signer.certificate_pem)),
-                made_for: self.made_for,
-            },
-            Some(Other::Lost(certificates_pem)) => Self {
-                other: Some(Other::Previous(certificates_pem)),
-                ..self
-            },
-            Some(Other::Previous(_)) => Self::one(self.signer, self.made_for),
-        })
+            Some(Other::Next(next)) => {
+                let previous = std::mem::replace(&mut self.signer, next);
+                Some(Other::Previous(previous.certificate_pem))
+            }
+            Some(Other::Lost(certificates_pem)) => Some(Other::Previous(certificates_pem)),
+            Some(Other::Previous(_)) => None,
+        };
+        Ok(self)
     }
 }
 
@@ -196,7 +190,7 @@ mod tests {
         let now = Timestamp::from_second(1_795_000_000).unwrap();
         let mint = || authority("uid", now).unwrap();
         let (lost, signer) = (mint(), mint());
-        let unused = || Err(CertificateError::Read { what: "".into() });
+        let unused = || Err(CertificateError::Read(String::new()));
         let known = joined([
             &lost.certificate_pem,
             &"rubbish".into(),

@@ -11,8 +11,8 @@ use std::net::IpAddr;
 use crds::{TaskStoreCluster, names};
 use jiff::{SignedDuration, Timestamp};
 use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose,
+    BasicConstraints, Certificate, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyPair, KeyUsagePurpose,
 };
 use x509_parser::extensions::GeneralName;
 
@@ -30,6 +30,17 @@ pub struct Pair {
     pub key_pem: String,
 }
 
+impl Pair {
+    /// Makes a key, and has its certificate signed.
+    fn signed(sign: impl FnOnce(&KeyPair) -> Result<Certificate, rcgen::Error>) -> Result<Self> {
+        let key = KeyPair::generate()?;
+        Ok(Self {
+            certificate_pem: sign(&key)?.pem(),
+            key_pem: key.serialize_pem(),
+        })
+    }
+}
+
 impl std::fmt::Debug for Pair {
     /// Prints no contents, so that keys never reach a log.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -37,27 +48,23 @@ impl std::fmt::Debug for Pair {
     }
 }
 
+type Result<T, E = CertificateError> = std::result::Result<T, E>;
+
 #[derive(Debug, thiserror::Error)]
 pub enum CertificateError {
     #[error("certificate not made")]
     Make(#[from] rcgen::Error),
-    #[error("certificate not readable: {what}")]
-    Read { what: String },
+    #[error("certificate not readable: {0}")]
+    Read(String),
 }
 
-pub fn authority(cluster_id: &str, now: Timestamp) -> Result<Pair, CertificateError> {
+pub fn authority(cluster_id: &str, now: Timestamp) -> Result<Pair> {
     let mut params = params(Vec::new(), now, AUTHORITY_LIFE)?;
-    params
-        .distinguished_name
-        .push(DnType::CommonName, format!("taskstore {cluster_id}"));
+    let name = format!("taskstore {cluster_id}");
+    params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    let key = KeyPair::generate()?;
-    let certificate = params.self_signed(&key)?;
-    Ok(Pair {
-        certificate_pem: certificate.pem(),
-        key_pem: key.serialize_pem(),
-    })
+    Pair::signed(|key| params.self_signed(key))
 }
 
 /// Returns the names that clients use: the Service in all its spellings, each member behind it, localhost for apps in a
@@ -116,15 +123,13 @@ pub fn names_of(certificate_pem: &[u8]) -> BTreeSet<String> {
 }
 
 /// Returns when a certificate expires.
-pub fn expires(certificate_pem: &[u8]) -> Result<Timestamp, CertificateError> {
-    let unreadable = |what: &dyn std::fmt::Display| CertificateError::Read {
-        what: what.to_string(),
+pub fn expires(certificate_pem: &[u8]) -> Result<Timestamp> {
+    let read = || -> Result<_, Box<dyn std::error::Error>> {
+        let (_, pem) = x509_parser::pem::parse_x509_pem(certificate_pem)?;
+        let seconds = pem.parse_x509()?.validity().not_after.timestamp();
+        Ok(Timestamp::from_second(seconds)?)
     };
-    let (_, pem) =
-        x509_parser::pem::parse_x509_pem(certificate_pem).map_err(|error| unreadable(&error))?;
-    let certificate = pem.parse_x509().map_err(|error| unreadable(&error))?;
-    Timestamp::from_second(certificate.validity().not_after.timestamp())
-        .map_err(|error| unreadable(&error))
+    read().map_err(|error| CertificateError::Read(error.to_string()))
 }
 
 /// Issues a certificate for these names, which its holder may show as a server and as a client.
@@ -133,7 +138,7 @@ pub fn leaf(
     names: Vec<String>,
     now: Timestamp,
     life: SignedDuration,
-) -> Result<Pair, CertificateError> {
+) -> Result<Pair> {
     let key = KeyPair::from_pem(&authority.key_pem)?;
     let issuer = Issuer::from_ca_cert_pem(&authority.certificate_pem, key)?;
     let mut params = params(names, now, life)?;
@@ -143,19 +148,10 @@ pub fn leaf(
         ExtendedKeyUsagePurpose::ServerAuth,
         ExtendedKeyUsagePurpose::ClientAuth,
     ];
-    let key = KeyPair::generate()?;
-    let certificate = params.signed_by(&key, &issuer)?;
-    Ok(Pair {
-        certificate_pem: certificate.pem(),
-        key_pem: key.serialize_pem(),
-    })
+    Pair::signed(|key| params.signed_by(key, &issuer))
 }
 
-fn params(
-    names: Vec<String>,
-    now: Timestamp,
-    life: SignedDuration,
-) -> Result<CertificateParams, CertificateError> {
+fn params(names: Vec<String>, now: Timestamp, life: SignedDuration) -> Result<CertificateParams> {
     let mut params = CertificateParams::new(names)?;
     let at = |moment: Timestamp| {
         let seconds = u64::try_from(moment.as_second()).unwrap_or(0);

@@ -101,7 +101,7 @@ async fn set_access(scope: &Scope<'_>, member: MemberId, rules: &Option<String>)
         }
         Err(refusal) => return Err(refused(member, doing)(refusal)),
     };
-    // What a founder was told is lost if it restarts before the store begins, so the leader is told again.
+    // A founder forgets the rules if it restarts before the store begins, so the leader is told again.
     if let Some(identity) = identity {
         let told = Told {
             incarnation: identity.incarnation,

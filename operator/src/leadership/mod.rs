@@ -91,17 +91,13 @@ impl Candidate {
         });
         let time_left = time_left.max(Duration::from_millis(1));
         let outcome = tokio::time::timeout(time_left, self.look_and_write(started)).await;
-        let held = match outcome {
-            Ok(Ok(held)) => held,
-            Ok(Err(error)) => {
-                warn!(%error, "lease not renewed");
-                self.within_deadline()
-            }
-            Err(_) => {
-                warn!("lease request timed out");
-                self.within_deadline()
-            }
-        };
+        let outcome = outcome.map_err(|_| "no answer in time".to_owned());
+        let outcome = outcome.and_then(|done| done.map_err(|error| error.to_string()));
+        let held = outcome.unwrap_or_else(|error| {
+            warn!(error, "lease not renewed");
+            self.renewed_at
+                .is_some_and(|at| at.elapsed() < RENEW_DEADLINE)
+        });
         let now = if held { Role::Leading } else { Role::Standby };
         if now == Role::Standby {
             self.renewed_at = None;
@@ -110,11 +106,6 @@ impl Candidate {
             info!(role = ?now, identity = %self.settings.identity, "leadership changed");
         }
         RETRY_EVERY.saturating_sub(started.elapsed())
-    }
-
-    fn within_deadline(&self) -> bool {
-        self.renewed_at
-            .is_some_and(|at| at.elapsed() < RENEW_DEADLINE)
     }
 
     async fn look_and_write(&mut self, started: Instant) -> Result<bool, kube::Error> {

@@ -2,7 +2,7 @@
 //! would accept a member's pod, whether they have zones, and their version of Kubernetes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use k8s_openapi::api::core::v1::{
     Node, NodeSelectorRequirement, NodeSelectorTerm, PodSpec, Taint, Toleration,
@@ -81,10 +81,13 @@ impl Nodes {
         }
     }
 
+    fn known(&self) -> RwLockReadGuard<'_, Known> {
+        self.known.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Whether a node is about to be emptied, as far as anybody has told.
     pub fn is_leaving(&self, node: &str) -> bool {
-        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
-        known.nodes.get(node).is_some_and(|node| node.is_leaving)
+        self.known().nodes.get(node).is_some_and(|it| it.is_leaving)
     }
 
     /// Returns the minor version of a node's Kubernetes, like 31. Where nodes cannot be read, the API server's
@@ -101,32 +104,26 @@ impl Nodes {
     }
 
     fn kubelet_minor(&self, node: &str) -> Option<u32> {
-        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
-        known.nodes.get(node)?.minor
+        self.known().nodes.get(node)?.minor
     }
 
     /// Whether all nodes that are meant for a pod have a zone label. Nodes that are closed for now count as well.
     pub fn have_zones(&self, pod: &PodSpec) -> bool {
-        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
-        let meant = known.nodes.iter();
-        let mut meant = meant
-            .filter(|(name, kept)| kept.suits(name, pod))
-            .peekable();
-        meant.peek().is_some() && meant.all(|(_, kept)| kept.labels.contains_key(ZONE))
+        let known = self.known();
+        let meant = known.nodes.iter().filter(|(name, it)| it.suits(name, pod));
+        let has_zone = meant.map(|(_, kept)| kept.labels.contains_key(ZONE));
+        has_zone.min().unwrap_or(false)
     }
 
     /// Returns a node that has none of a cluster's pods and would accept one, if two of the pods share a
     /// node. Only the scheduler knows whether that node has room. `used` holds the node of each pod.
     pub fn free(&self, used: &[&str], pod: impl FnOnce() -> PodSpec) -> Option<String> {
-        let taken: BTreeSet<&str> = used.iter().copied().collect();
-        if taken.len() == used.len() {
+        if BTreeSet::from_iter(used).len() == used.len() {
             return None;
         }
-        let pod = pod();
-        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
-        let mut others = known.nodes.iter();
-        let found =
-            others.find(|(name, kept)| !taken.contains(name.as_str()) && kept.takes(name, &pod));
+        let (pod, known) = (pod(), self.known());
+        let mut others = known.nodes.iter().filter(|it| !used.contains(&&**it.0));
+        let found = others.find(|(name, kept)| kept.takes(name, &pod));
         found.map(|(name, _)| name.clone())
     }
 }

@@ -34,11 +34,9 @@ impl<'a> Reach<'a> {
         let identity = identity(&place.cluster).context("the cluster has no identity yet")?;
         let cluster_id = identity.cluster_id.clone();
         let name = names::ca_secret(place.name());
-        let found =
-            place.api::<Secret>().get(&name).await.with_context(|| {
-                format!("read the Secret {name}, which is needed to ask members")
-            })?;
-        let known = secret::authorities(&found);
+        let doing = || format!("read the Secret {name}, which is needed to ask members");
+        let found = place.api::<Secret>().get(&name).await;
+        let known = secret::authorities(&found.with_context(doing)?);
         let known = known.with_context(|| format!("the Secret {name} holds no CA"))?;
         let tls = known.operator_tls(&cluster_id, Timestamp::now(), LIFE)?;
         Ok(Self {
@@ -52,17 +50,15 @@ impl<'a> Reach<'a> {
     pub async fn member(&self, member: MemberId) -> Result<admin::Client> {
         let pod = names::pod(self.place.name(), member);
         let server_name = names::member_tls_name(&self.cluster_id, member);
-        let mut forwarded = self
+        let forwarded = self
             .place
             .api::<Pod>()
             .portforward(&pod, &[ADMIN_PORT])
-            .await
-            .with_context(|| format!("forward port {ADMIN_PORT} of the pod {pod}"))?;
-        let stream = forwarded
-            .take_stream(ADMIN_PORT)
-            .context("the port was just forwarded")?;
-        let client = admin::connect_over(stream, &pod, &server_name, self.tls.clone()).await?;
-        Ok(client)
+            .await;
+        let doing = || format!("forward port {ADMIN_PORT} of the pod {pod}");
+        let mut forwarded = forwarded.with_context(doing)?;
+        let stream = forwarded.take_stream(ADMIN_PORT).with_context(doing)?;
+        Ok(admin::connect_over(stream, &pod, &server_name, self.tls.clone()).await?)
     }
 
     /// Asks each of these members for its status. Returns the status, or why there is none.

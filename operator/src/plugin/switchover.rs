@@ -14,9 +14,7 @@ pub async fn run(place: &Place, to: Option<&str>) -> Result<String> {
     let status = place.cluster.status.as_ref().context("no status yet")?;
     let to = to.map(|to| named(&status.members, to)).transpose()?;
     let reach = Reach::open(place).await?;
-    let told = reach
-        .ask(status.members.iter().map(|member| member.id))
-        .await;
+    let told = reach.ask(status.members.iter().map(|it| it.id)).await;
     let Some((from, raft)) = leader(&told) else {
         let silent = told.iter().map(|(member, told)| match told {
             Ok(_) => format!("{} follows", short(*member)),

@@ -14,12 +14,10 @@ use crds::cluster::Spread;
 use crds::job::Job;
 use crds::names::label;
 use crds::{MemberId, TaskStoreCluster};
-use k8s_openapi::api::core::v1::{
-    PodAffinityTerm, PodSpec, TopologySpreadConstraint, WeightedPodAffinityTerm,
-};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
+use k8s_openapi::api::core::v1::{PodAntiAffinity, PodSpec, TopologySpreadConstraint};
+use serde_json::{Value, json};
 
-use super::member_selector;
+use super::{manifest, member_selector};
 use crate::world::{Observed, job};
 
 pub const ZONE: &str = "topology.kubernetes.io/zone";
@@ -54,93 +52,73 @@ pub fn keep_apart(cluster: &TaskStoreCluster, member: MemberId, place: Place, sp
     // A preference has no exception: the node of a lost member is often dead, and looks free until it is tainted.
     let all = || all_members(cluster);
     let is_required = cluster.spec.scheduling.spread == Spread::Required;
-    let (constraint, preferred) = match (is_required, place.has_zones) {
-        (true, true) => (
-            Some(spread(ZONE, "DoNotSchedule", others())),
-            vec![HOSTNAME],
-        ),
-        (true, false) => (None, vec![HOSTNAME, ZONE]),
+    let mut preferred = vec![apart(HOSTNAME, all())];
+    if !(is_required && place.has_zones) {
+        preferred.push(apart(ZONE, all()));
+    }
+    let constraint = if is_required {
+        require(spec, apart(HOSTNAME, others()));
+        place
+            .has_zones
+            .then(|| spread(ZONE, "DoNotSchedule", others()))
+    } else {
+        preferred.extend(place.replaces.map(|_| apart(HOSTNAME, others())));
         // Sharing a node is worse than sharing a zone, so two rules of the scheduler count against it.
-        (false, _) => (
-            Some(spread(HOSTNAME, "ScheduleAnyway", all())),
-            vec![HOSTNAME, ZONE],
-        ),
+        Some(spread(HOSTNAME, "ScheduleAnyway", all()))
     };
     if let Some(constraint) = constraint {
         let constraints = spec.topology_spread_constraints.get_or_insert_default();
         constraints.push(constraint);
     }
+    let weighted = |term| manifest(json!({"weight": WEIGHT, "podAffinityTerm": term}));
+    let known = &mut anti_affinity(spec).preferred_during_scheduling_ignored_during_execution;
+    known
+        .get_or_insert_default()
+        .extend(preferred.iter().map(weighted));
+}
+
+fn anti_affinity(spec: &mut PodSpec) -> &mut PodAntiAffinity {
     let affinity = spec.affinity.get_or_insert_default();
-    let affinity = affinity.pod_anti_affinity.get_or_insert_default();
-    if is_required {
-        let required = &mut affinity.required_during_scheduling_ignored_during_execution;
-        let required = required.get_or_insert_default();
-        required.push(apart(HOSTNAME, others()));
-    }
-    let known = &mut affinity.preferred_during_scheduling_ignored_during_execution;
-    let mut preferred: Vec<_> = preferred.into_iter().map(|key| apart(key, all())).collect();
-    if place.replaces.is_some() && !is_required {
-        preferred.push(apart(HOSTNAME, others()));
-    }
-    let preferred = preferred.into_iter().map(|term| WeightedPodAffinityTerm {
-        weight: WEIGHT,
-        pod_affinity_term: term,
-    });
-    known.get_or_insert_default().extend(preferred);
+    affinity.pod_anti_affinity.get_or_insert_default()
 }
 
-pub fn apart(key: &str, from: LabelSelector) -> PodAffinityTerm {
-    PodAffinityTerm {
-        topology_key: key.into(),
-        label_selector: Some(from),
-        ..Default::default()
-    }
+/// Adds a hard rule of anti-affinity.
+pub fn require(spec: &mut PodSpec, term: Value) {
+    let known = &mut anti_affinity(spec).required_during_scheduling_ignored_during_execution;
+    known.get_or_insert_default().push(manifest(term));
 }
 
-pub fn spread(key: &str, when: &str, over: LabelSelector) -> TopologySpreadConstraint {
-    TopologySpreadConstraint {
-        max_skew: 1,
-        topology_key: key.into(),
-        when_unsatisfiable: when.into(),
-        // Tainted nodes do not count. Otherwise a dead node would keep a free place forever, and block the
-        // other nodes.
-        node_taints_policy: Some("Honor".into()),
-        label_selector: Some(over),
-        ..Default::default()
-    }
+pub fn apart(key: &str, from: Value) -> Value {
+    json!({"topologyKey": key, "labelSelector": from})
 }
 
-pub fn all_members(cluster: &TaskStoreCluster) -> LabelSelector {
-    LabelSelector {
-        match_labels: Some(member_selector(cluster)),
-        ..Default::default()
-    }
+pub fn spread(key: &str, when: &str, over: Value) -> TopologySpreadConstraint {
+    manifest(json!({
+        "maxSkew": 1,
+        "topologyKey": key,
+        "whenUnsatisfiable": when,
+        // Tainted nodes do not count, or a dead node would keep a free place forever and block the other nodes.
+        "nodeTaintsPolicy": "Honor",
+        "labelSelector": over,
+    }))
+}
+
+pub fn all_members(cluster: &TaskStoreCluster) -> Value {
+    json!({"matchLabels": member_selector(cluster)})
 }
 
 /// Selects the pods that a member is kept apart from: those of all members, except the one that it replaces and
 /// the one that replaces it.
-fn others(
-    cluster: &TaskStoreCluster,
-    member: MemberId,
-    replaces: Option<MemberId>,
-) -> LabelSelector {
-    let not = |key: &str, member: MemberId| LabelSelectorRequirement {
-        key: key.into(),
-        operator: "NotIn".into(),
-        values: Some(vec![member.to_string()]),
-    };
-    let replaced = replaces.map(|replaced| not(label::MEMBER_ID, replaced));
-    let successor = not(label::REPLACES, member);
-    LabelSelector {
-        match_expressions: Some([successor].into_iter().chain(replaced).collect()),
-        ..all_members(cluster)
-    }
+fn others(cluster: &TaskStoreCluster, member: MemberId, replaces: Option<MemberId>) -> Value {
+    let not =
+        |key, id: MemberId| json!({"key": key, "operator": "NotIn", "values": [id.to_string()]});
+    let mut except = vec![not(label::REPLACES, member)];
+    except.extend(replaces.map(|replaced| not(label::MEMBER_ID, replaced)));
+    json!({"matchLabels": member_selector(cluster), "matchExpressions": except})
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
-
     use super::*;
     use crate::fixtures;
 

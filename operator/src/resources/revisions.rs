@@ -11,10 +11,10 @@ use k8s_openapi::api::core::v1::PodSpec;
 use serde_json::{Value, json};
 
 use super::inputs::{self, RENDERER_REVISION};
-use super::placement::{HOSTNAME, ZONE, all_members, apart, spread};
+use super::placement::{HOSTNAME, ZONE, all_members, apart, require, spread};
 use super::pod::{self, Identity};
 use super::sidecar;
-use crate::world::{Access, Start, cluster_name};
+use crate::world::{Start, cluster_name};
 
 /// The parts of a spec that the first renderer knew. Its pods are outdated once the spec has any other.
 const KNOWN_TO_THE_FIRST: &[&str] = &[
@@ -55,7 +55,7 @@ fn of_the_first(cluster: &TaskStoreCluster) -> String {
     keep_apart(cluster, &mut alone);
     let template = cluster.spec.template.as_ref();
     let rendered = match template.zip(sidecar::App::of(cluster)) {
-        None => serde_json::to_vec(&plain(json!(alone))),
+        None => serde_json::to_vec(&sorted(&alone)),
         Some((template, app)) => {
             let mut pod = app.around(cluster, alone);
             // Images that can change in a running pod did not count.
@@ -64,12 +64,11 @@ fn of_the_first(cluster: &TaskStoreCluster) -> String {
             for container in sidecars.chain(&mut pod.containers) {
                 container.image = None;
             }
-            serde_json::to_vec(&(plain(json!(pod)), &template.metadata))
+            serde_json::to_vec(&(sorted(&pod), &template.metadata))
         }
     };
     let mut rendered = rendered.expect("a value is always valid JSON");
-    let backup = cluster.spec.backup.as_ref();
-    if backup.is_some_and(|policy| Access::of(&policy.destination).azure_identity) {
+    if inputs::inputs(&cluster.spec).contains_key("azureIdentity") {
         rendered.extend(b"azure.workload.identity/use");
     }
     blake3::hash(&rendered).to_hex()[..16].to_owned()
@@ -85,26 +84,15 @@ fn keep_apart(cluster: &TaskStoreCluster, spec: &mut PodSpec) {
     let over = [ZONE, HOSTNAME].map(|key| spread(key, unsatisfiable, all_members(cluster)));
     spec.topology_spread_constraints = Some(over.into());
     if is_required {
-        let affinity = spec.affinity.get_or_insert_default();
-        let affinity = affinity.pod_anti_affinity.get_or_insert_default();
-        let required = &mut affinity.required_during_scheduling_ignored_during_execution;
-        let required = required.get_or_insert_default();
-        required.push(apart(HOSTNAME, all_members(cluster)));
+        require(spec, apart(HOSTNAME, all_members(cluster)));
     }
 }
 
-/// Returns the value without nulls and with sorted keys, as the first renderer wrote it.
-fn plain(value: Value) -> Value {
-    match value {
-        Value::Object(fields) => {
-            let set = fields.into_iter().filter(|(_, value)| !value.is_null());
-            let mut plain: Value = set.map(|(key, value)| (key, plain(value))).collect();
-            plain.sort_all_objects();
-            plain
-        }
-        Value::Array(items) => items.into_iter().map(plain).collect(),
-        other => other,
-    }
+/// Returns a pod with sorted keys, as the first renderer wrote it.
+fn sorted(pod: &PodSpec) -> Value {
+    let mut fields = json!(pod);
+    fields.sort_all_objects();
+    fields
 }
 
 #[cfg(test)]

@@ -15,6 +15,13 @@ use serde_json::{Value, json};
 use super::{add_metadata, annotation_of, member_selector, metadata};
 use crate::world::cluster_name;
 
+/// The ports of a member that Services show. Clients get only the first.
+const PORTS: [(&str, u16); 3] = [
+    ("client", CLIENT_PORT),
+    ("admin", ADMIN_PORT),
+    ("peers", PEER_PORT),
+];
+
 type Texts = BTreeMap<String, String>;
 type Keys = [Vec<String>; 2];
 
@@ -22,21 +29,10 @@ type Keys = [Vec<String>; 2];
 /// other to become Ready.
 pub fn peers(cluster: &TaskStoreCluster) -> Service {
     let name = names::peer_service(cluster_name(cluster));
-    Service {
-        metadata: described(cluster, name, Texts::new()),
-        spec: Some(ServiceSpec {
-            cluster_ip: Some("None".into()),
-            publish_not_ready_addresses: Some(true),
-            selector: Some(member_selector(cluster)),
-            ports: Some(vec![
-                port("client", CLIENT_PORT),
-                port("admin", ADMIN_PORT),
-                port("peers", PEER_PORT),
-            ]),
-            ..ServiceSpec::default()
-        }),
-        ..Service::default()
-    }
+    let mut spec = members(cluster, &PORTS);
+    spec.cluster_ip = Some("None".into());
+    spec.publish_not_ready_addresses = Some(true);
+    described(cluster, name, Texts::new(), spec)
 }
 
 /// Builds the Service for clients. It selects every Ready member, because followers forward requests to the
@@ -44,20 +40,34 @@ pub fn peers(cluster: &TaskStoreCluster) -> Service {
 pub fn clients(cluster: &TaskStoreCluster) -> Service {
     let name = names::client_service(cluster_name(cluster));
     let asked = &cluster.spec.service;
-    Service {
-        metadata: described(cluster, name, asked.annotations.clone()),
-        spec: Some(ServiceSpec {
-            type_: Some(asked.kind.as_str().into()),
-            selector: Some(member_selector(cluster)),
-            ports: Some(vec![port("client", CLIENT_PORT)]),
-            ..ServiceSpec::default()
-        }),
-        ..Service::default()
+    let mut spec = members(cluster, &PORTS[..1]);
+    spec.type_ = Some(asked.kind.as_str().into());
+    described(cluster, name, asked.annotations.clone(), spec)
+}
+
+/// Selects these ports of all members.
+fn members(cluster: &TaskStoreCluster, ports: &[(&str, u16)]) -> ServiceSpec {
+    let ports = ports.iter().map(|&(name, number)| ServicePort {
+        name: Some(name.into()),
+        port: i32::from(number),
+        target_port: Some(IntOrString::Int(i32::from(number))),
+        protocol: Some("TCP".into()),
+        ..ServicePort::default()
+    });
+    ServiceSpec {
+        selector: Some(member_selector(cluster)),
+        ports: Some(ports.collect()),
+        ..ServiceSpec::default()
     }
 }
 
-/// Returns the metadata of a Service with the user's labels and annotations, and records their keys.
-fn described(cluster: &TaskStoreCluster, name: String, annotations: Texts) -> ObjectMeta {
+/// Returns a Service with the user's labels and annotations, and records their keys.
+fn described(
+    cluster: &TaskStoreCluster,
+    name: String,
+    annotations: Texts,
+    spec: ServiceSpec,
+) -> Service {
     let mut metadata = metadata(cluster, name);
     let labels = cluster.spec.service.labels.clone();
     let keys: Keys = [&labels, &annotations].map(|texts| texts.keys().cloned().collect());
@@ -70,7 +80,11 @@ fn described(cluster: &TaskStoreCluster, name: String, annotations: Texts) -> Ob
         let annotations = metadata.annotations.get_or_insert_default();
         annotations.insert(annotation::FROM_SPEC.into(), json!(keys).to_string());
     }
-    metadata
+    Service {
+        metadata,
+        spec: Some(spec),
+        status: None,
+    }
 }
 
 /// Reads the recorded keys: those of labels, then those of annotations.
@@ -116,16 +130,6 @@ pub fn repair(found: &ObjectMeta, wanted: &Service) -> Value {
         patch["spec"]["loadBalancerSourceRanges"] = Value::Null;
     }
     patch
-}
-
-fn port(name: &str, number: u16) -> ServicePort {
-    ServicePort {
-        name: Some(name.into()),
-        port: i32::from(number),
-        target_port: Some(IntOrString::Int(i32::from(number))),
-        protocol: Some("TCP".into()),
-        ..ServicePort::default()
-    }
 }
 
 #[cfg(test)]

@@ -305,22 +305,14 @@ fn stable(view: &View<'_>) -> Said {
 /// stays True, so that a new operator does not flip it.
 fn tls(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
     let (known, named) = (&view.observed.credentials, &view.cluster.spec.tls);
-    if let Some((name, state)) = known.useless_secret(named) {
+    if let Some((name, state)) = known.useless_secret() {
         let reason = match state {
             ClientSecret::Missing => Reason::SecretMissing,
             _ => Reason::SecretInvalid,
         };
-        let waiting = Waiting::ClientSecret(name.to_owned(), state.clone());
-        return no(reason, waiting.words());
+        return no(reason, Waiting::ClientSecret(name, state).words());
     }
-    let is_read = |named: &Option<String>, known: &Option<(String, ClientSecret)>| {
-        *named == known.as_ref().map(|(name, _)| name.clone())
-    };
-    let has_certificate = match named.secret_name {
-        None => known.client_expires.is_some(),
-        Some(_) => is_read(&named.secret_name, &known.client_secret),
-    };
-    let has_client = has_certificate && is_read(&named.client_ca_secret_name, &known.clients_ca);
+    let has_client = named.secret_name.is_some() || known.client_expires.is_some();
     // The certificate of a member that leaves is deleted, even if its pod stays on a lost node for long.
     let staying = status.members.iter();
     let mut staying = staying.filter(|member| member.role != Role::Leaving);

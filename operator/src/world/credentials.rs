@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crds::MemberId;
-use crds::cluster::ClientTls;
 use crds::status::{RotationStep, Tls};
 use jiff::Timestamp;
 
@@ -21,12 +20,11 @@ pub struct Credentials {
     pub member_expires: BTreeMap<MemberId, Timestamp>,
     /// Members whose certificate is known to be deleted.
     pub withdrawn: BTreeSet<MemberId>,
-    /// Name and state of the Secret that the spec names for the client port. Absent until it was read.
+    /// Name and state of the Secret that the spec names for the client port. Absent if it names none.
     pub client_secret: Option<(String, ClientSecret)>,
-    /// Name and state of the Secret that the spec names for the CA of client certificates. Absent until it
-    /// was read.
+    /// Name and state of the Secret with the CA of client certificates.
     pub clients_ca: Option<(String, ClientSecret)>,
-    /// Name and state of the Secret with the tokens of callers. Absent until it was read.
+    /// Name and state of the Secret with the tokens of callers.
     pub tokens: Option<(String, ClientSecret)>,
     /// When all of these Secrets were read last. None: not since this process became leader.
     pub read: Option<Reading>,
@@ -36,16 +34,9 @@ pub struct Credentials {
 
 impl Credentials {
     /// Returns the first of the named Secrets that is known to keep members from starting.
-    pub fn useless_secret(&self, named: &ClientTls) -> Option<(&str, &ClientSecret)> {
-        let certificate = (&named.secret_name, &self.client_secret);
-        let clients_ca = (&named.client_ca_secret_name, &self.clients_ca);
-        [certificate, clients_ca]
-            .into_iter()
-            .find_map(|(named, known)| {
-                let (name, state) = known.as_ref()?;
-                let is_useless = Some(name) == named.as_ref() && *state != ClientSecret::Good;
-                is_useless.then_some((name.as_str(), state))
-            })
+    pub fn useless_secret(&self) -> Option<(String, ClientSecret)> {
+        let mut named = self.client_secret.iter().chain(&self.clients_ca);
+        named.find(|(_, it)| *it != ClientSecret::Good).cloned()
     }
 }
 

@@ -65,25 +65,29 @@ fn owner_of_data(draft: &Draft<'_>) -> Owner {
 
 /// Sees to the certificates that pods need. One that expires soon is issued again by the same authority.
 fn authority(draft: &mut Draft<'_>, cluster_id: &str) {
-    let known = draft.observed.credentials.authority.as_ref();
-    let known = known.filter(|known| {
+    let credentials = &draft.observed.credentials;
+    let known = credentials.authority.as_ref().filter(|known| {
         known.cluster_id == cluster_id
             && known.owner == owner_of_data(draft)
             && !rotation::is_overtaken(draft.recorded, known)
     });
-    let published = draft.observed.published.as_ref();
-    let both = known.zip(published);
+    let both = known.zip(draft.observed.published.as_ref());
     let is_published = both.is_none_or(|(known, found)| known.bundle == *found);
-    let is_stale = draft.observed.credentials.is_stale;
+    let is_stale = credentials.is_stale;
     if must_issue(draft, known.map(|known| known.own_expires)) || is_stale || !is_published {
         draft.act(CertificateAction::EnsureAuthority);
     }
-    let expires = draft.observed.credentials.client_expires;
     let is_own = draft.cluster.spec.tls.secret_name.is_none();
-    if is_own && (must_issue(draft, expires) || lacks_names(draft) || is_stale) {
+    // An app or a client outside may need a name that the certificate of the client port lacks.
+    let has_names = certificates::needed_names(draft.cluster).is_subset(&credentials.client_names);
+    if is_own && (must_issue(draft, credentials.client_expires) || !has_names || is_stale) {
         draft.act(CertificateAction::EnsureClient);
     }
-    await_secret(draft);
+    // A Secret of the user's is read again after a while, because Secrets are not watched.
+    if let Some((name, state)) = credentials.useless_secret() {
+        draft.wait(Waiting::ClientSecret(name, state));
+        draft.wake_at(draft.now + SECRET_RECHECK);
+    }
 }
 
 /// Before a pod is made, checks what it mounts: somebody may have deleted that since it was last seen, and the pod
@@ -100,21 +104,6 @@ pub fn look_again(draft: &mut Draft<'_>) {
         if !draft.plan.actions.contains(&action.clone().into()) {
             draft.act(action);
         }
-    }
-}
-
-/// Whether the certificate of the client port lacks a name that an app or a client outside needs.
-fn lacks_names(draft: &Draft<'_>) -> bool {
-    let names = &draft.observed.credentials.client_names;
-    !certificates::needed_names(draft.cluster).is_subset(names)
-}
-
-/// Wakes us to look for a Secret of the user's again, because Secrets are not watched.
-fn await_secret(draft: &mut Draft<'_>) {
-    let credentials = &draft.observed.credentials;
-    if let Some((name, state)) = credentials.useless_secret(&draft.cluster.spec.tls) {
-        draft.wait(Waiting::ClientSecret(name.to_owned(), state.clone()));
-        draft.wake_at(draft.now + SECRET_RECHECK);
     }
 }
 

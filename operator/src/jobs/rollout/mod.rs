@@ -179,7 +179,7 @@ fn blockers(draft: &Draft<'_>, voters: &BTreeSet<MemberId>, pod: &Pod) -> Option
         return (!is_free).then_some(by);
     };
     // No restarted member would come back while a Secret that the spec names is useless.
-    let secret = observed.credentials.useless_secret(&draft.cluster.spec.tls);
+    let secret = observed.credentials.useless_secret();
     if leader.raft.membership.is_joint() || secret.is_some() {
         return Some(Vec::new());
     }
