@@ -5,6 +5,7 @@ mod apply;
 mod backups;
 mod care;
 mod claims;
+mod controller;
 mod convergence;
 mod crash_plans;
 mod drains;
