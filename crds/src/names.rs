@@ -100,7 +100,7 @@ pub mod annotation {
     pub const CA_OF: &str = "taskstore.dev/ca-of";
     /// On a pod with containers of the user's: the images that the spec named for them, as a JSON object.
     pub const APP_IMAGES: &str = "taskstore.dev/app-images";
-    /// Like [`REPLACED_CONTAINER`], for the user's containers, separated by commas.
+    /// On a pod: ids of the user's containers that a changed image replaces, separated by commas.
     pub const REPLACED_APP_CONTAINERS: &str = "taskstore.dev/replaced-app-containers";
     /// On a pod: lets the cluster autoscaler evict it. Otherwise a node with a pod of an unknown controller is never
     /// removed.

@@ -1,4 +1,4 @@
-//! What this process remembers of each cluster.
+//! The memory of this process, with an entry for each cluster.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -34,7 +34,7 @@ pub struct Context {
     held: Arc<ByCluster<Held>>,
 }
 
-/// What this process remembers of one cluster because no watch reports it, mostly about its Secrets. If it is
+/// The facts about one cluster that no watch reports, mostly about its Secrets. If they are
 /// lost, a few requests are repeated.
 #[derive(Default)]
 pub struct Held {

@@ -59,7 +59,7 @@ const STORIES: [Story; 4] = [
     Story { name: "lose-volume", from: 3, happens: Event::VolumeLost(MemberId(1 << 32 | 2)) },
 ];
 
-/// What should happen in a story, according to the model.
+/// The effects that a story should have, according to the model.
 struct Told {
     begins: Vec<String>,
     ends: Vec<String>,

@@ -36,7 +36,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 #[derive(Parser)]
 struct Arguments {
-    /// What to run. Default: everything.
+    /// The parts to run. Default: all.
     parts: Vec<Part>,
     /// Folder that holds the programs of Kubernetes.
     #[arg(long)]

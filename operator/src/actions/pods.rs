@@ -34,7 +34,7 @@ rows! {
 }
 
 rows! {
-    /// What the store lacks while a member's pod changes.
+    /// The cost to the store while a member's pod changes.
     #[derive(Clone, Debug, PartialEq, Eq)]
     Cost, is_safe_because -> &'static str {
         /// The member does not run, or it does not vote.

@@ -1,4 +1,4 @@
-//! What people, metrics and the rest of the operator need to know of an action.
+//! The description of an action, for people, metrics and the rest of the operator.
 
 use std::collections::BTreeSet;
 
@@ -27,7 +27,7 @@ pub struct Row {
     pub rechecks: Vec<Recheck>,
     /// Whether an Event tells of the action.
     pub is_news: bool,
-    /// Whether that Event is a warning.
+    /// Whether the Event of the action is a warning.
     pub warns: bool,
     /// Whether the action repairs members or their objects. The cluster is not settled while such an action is planned.
     pub heals: bool,

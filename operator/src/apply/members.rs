@@ -80,7 +80,8 @@ pub async fn act(scope: &Scope<'_>, action: &MemberAction) -> Result {
     Ok(())
 }
 
-/// Says who may do what. A store that serves keeps its last rules if these have a mistake, which a condition then tells.
+/// Tells a member who may do what. A store that serves keeps its last rules if these have a mistake, which a condition
+/// then reports.
 async fn set_access(scope: &Scope<'_>, member: MemberId, rules: &Option<String>) -> Result {
     let issuer = scope.observed.signer.issuer();
     let request = v1::SetAccessRequest {

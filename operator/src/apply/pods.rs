@@ -93,10 +93,8 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
 }
 
 async fn delete(scope: &Scope<'_>, pod: &Seen, version: Option<&str>) -> Result {
-    let (name, doing) = (names::pod(scope.name(), pod.member), "pod deleted");
-    let deleted = scope
-        .namespace
-        .delete::<Pod>(doing, &name, &pod.uid, version);
+    let (namespace, name) = (scope.namespace, names::pod(scope.name(), pod.member));
+    let deleted = namespace.delete::<Pod>("pod deleted", &name, &pod.uid, version);
     deleted.await
 }
 
@@ -118,10 +116,7 @@ async fn set_images<'a>(
     // A merge patch would replace the whole list of containers.
     let change = Patch::Strategic(json!({ "metadata": metadata, "spec": spec }));
     let (name, how) = (names::pod(scope.name(), pod.member), PatchParams::default());
-    let patched = scope
-        .namespace
-        .api::<Pod>()
-        .patch(&name, &how, &change)
-        .await;
+    let pods = scope.namespace.api::<Pod>();
+    let patched = pods.patch(&name, &how, &change).await;
     patched.map(drop).map_err(outdated(doing))
 }

@@ -61,11 +61,9 @@ async fn change_claim(
 }
 
 async fn remove(scope: &Scope<'_>, volume: &Seen, version: Option<&str>) -> Result {
-    let (name, uid) = (name(scope, volume.member), &volume.uid);
-    let namespace = scope.namespace;
-    namespace
-        .delete::<Claim>("volume deleted", &name, uid, version)
-        .await
+    let (namespace, name) = (scope.namespace, name(scope, volume.member));
+    let deleted = namespace.delete::<Claim>("volume deleted", &name, &volume.uid, version);
+    deleted.await
 }
 
 /// Returns the name of the claim that has the member's id. After a recovery a claim may be named after

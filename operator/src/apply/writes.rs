@@ -17,12 +17,8 @@ const OURS: &str = "taskstore.dev/";
 
 /// Creates an object. Succeeds as well if the object already exists and belongs to this cluster.
 pub async fn create<K: Namespaced>(scope: &Scope<'_>, doing: &'static str, object: &K) -> Result {
-    match scope
-        .namespace
-        .api()
-        .create(&PostParams::default(), object)
-        .await
-    {
+    let api = scope.namespace.api();
+    match api.create(&PostParams::default(), object).await {
         Err(kube::Error::Api(status)) if status.is_already_exists() => {
             let (kind, name) = (K::kind(&()).into_owned(), object.name_any());
             let found = scope.namespace.metadata::<K>(doing, &name).await?;

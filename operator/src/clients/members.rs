@@ -131,8 +131,9 @@ impl Members {
         let (this, key) = (self.clone(), key.clone());
         tokio::spawn(async move {
             order.await;
+            this.with(&key, |cluster| cluster.formatting.remove(&member));
             // The next pass gives the order again if it has failed.
-            this.tell(&key, |it| it.formatting.remove(&member)).await;
+            this.tell(&key, |_| true).await;
         });
     }
 

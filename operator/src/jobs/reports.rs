@@ -1,4 +1,4 @@
-//! What the plan says about backups, rules of access and the replacement of the CA, for conditions and people.
+//! The plan's reports on backups, rules of access and the replacement of the CA, for conditions and people.
 
 use crds::conditions::State;
 use crds::status::RotationStep;

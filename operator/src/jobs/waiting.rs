@@ -76,10 +76,11 @@ rows! {
              labelled taskstore.dev/retired=true", list(members),
         ));
 
-        AdoptionQuorum(voters: BTreeSet<MemberId>, present: usize, needed: usize) => wait(Reason::AdoptionBlocked, format!(
-            "only {present} undamaged volumes of the last configuration ({}) are present, {needed} are needed",
-            list(voters),
-        ));
+        AdoptionQuorum(voters: BTreeSet<MemberId>, present: usize, needed: usize) =>
+            wait(Reason::AdoptionBlocked, format!(
+                "only {present} undamaged volumes of the last configuration ({}) are present, {needed} are needed",
+                list(voters),
+            ));
 
         NothingToAdopt => wait(Reason::AdoptionBlocked,
             "existing volumes were formatted but hold no configuration, and not all of a first set are present; delete \

@@ -1,4 +1,4 @@
-//! What each pod lacks of what the spec asks for, by what is recorded on it.
+//! Compares each pod with the spec, by the pod's annotations.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use crate::resources::{pod as rendered, revisions, sidecar};
 use crate::world::{App, Life, Observed, Owner, Pod, PodPhase, Start, audiences};
 
-/// What a pod lacks of what the spec asks for.
+/// The change that a pod needs to match the spec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Due {
     /// The image is right; only its name in the spec changed.
@@ -22,7 +22,7 @@ pub enum Due {
     Template,
 }
 
-/// What the spec asks of every pod, rendered once for each revision that is there.
+/// The images and hashes that every pod should have, with a hash for each revision in use.
 pub struct Wanted<'a> {
     named_image: Option<&'a String>,
     restarted_at: Option<Timestamp>,
@@ -84,7 +84,7 @@ impl<'a> Wanted<'a> {
         if is_rendered_otherwise || lacks_token || self.restarted_at > pod.restarted_at {
             Some(Due::Template)
         } else if pod.named_image.as_ref() == self.named_image {
-            // A pod keeps its image while the spec names none, so another operator's default restarts nobody.
+            // A pod keeps its image while the spec names none, so a new default restarts nobody.
             app.is_some_and(|app| app.images != self.app_images)
                 .then_some(Due::App)
         } else if pod.image == self.image {

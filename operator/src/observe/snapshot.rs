@@ -46,7 +46,7 @@ pub struct Caches {
 /// Builds the view of one cluster from the caches, with three exceptions that ask the API server. The first
 /// is a cluster without a recorded identity: an incomplete cache must not make an existing cluster look like
 /// a new one. The others are a user's Secret that a pod may be waiting for, and the TaskStoreRestore that a
-/// new cluster begins with. `known` has what is not in Kubernetes, and what this process remembers instead.
+/// new cluster begins with. The other fields come from `known`, which holds what this process remembers.
 pub async fn observe(
     client: &Client,
     caches: &Caches,

@@ -3,7 +3,7 @@
 use crds::TaskStoreCluster;
 use serde_json::Value;
 
-/// Length of the shortest value that counts. Shorter ones, like `1` or `on`, also stand in sentences about something else.
+/// Length of the shortest value that counts. Shorter ones, like `1` or `on`, also stand in other sentences.
 const VALUE_CHARS_MIN: usize = 3;
 /// The pod template is an open object. Its fields are named in the API server's own words.
 const TEMPLATE: &str = "spec.template";

@@ -38,7 +38,7 @@ pub struct Identity<'a> {
     /// Name of the volume claim.
     pub volume: &'a str,
     pub volume_uid: &'a str,
-    /// What a member restores that is started to fill its disk.
+    /// The order of a member that is started to fill its disk.
     pub restore: Option<&'a RestoreOrder>,
     pub place: Place,
 }

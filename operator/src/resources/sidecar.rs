@@ -210,7 +210,7 @@ fn with_volume_rights(
     }
 }
 
-/// What a container needs to reach its member.
+/// The variables and files with which a container reaches its member.
 struct Wiring {
     /// Whether the volume has the cluster's own CA. If the certificate comes from a user's Secret, the user has to
     /// distribute the CA.

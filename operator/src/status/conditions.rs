@@ -93,7 +93,7 @@ pub fn write(
     }
 }
 
-/// Whether the condition is unknown while nobody observes the store.
+/// Whether a condition is unknown while nobody observes the store.
 pub fn is_of_store(kind: ConditionType) -> bool {
     use ConditionType::{Paused, Progressing, Reconciling, Stalled};
     !matches!(kind, Progressing | Paused | Reconciling | Stalled)

@@ -68,7 +68,7 @@ pub struct Tries {
     pub refused: Vec<MemberId>,
 }
 
-/// What an order is about. A place stands for a destination and the folder of the cluster there.
+/// The subject of an order. A place stands for a destination and the folder of the cluster there.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum About {
     /// Whether members can write backups to this place.
@@ -108,7 +108,7 @@ pub struct Failure {
     pub at: Timestamp,
 }
 
-/// What a member found out about a destination.
+/// The result of a member's check of a destination.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Verdict {
     /// The missing right, and the object store's message. None if the destination is good.

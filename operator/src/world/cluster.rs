@@ -1,4 +1,4 @@
-//! What a cluster object says of itself.
+//! Reads the name and the status of a cluster object.
 
 use std::sync::LazyLock;
 

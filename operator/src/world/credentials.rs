@@ -13,7 +13,7 @@ use super::reading::Reading;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Credentials {
     pub authority: Option<Authority>,
-    /// When the certificate of the client port expires. Absent until it was checked.
+    /// When the certificate of the client port expires. Absent until the certificate was checked.
     pub client_expires: Option<Timestamp>,
     /// The host names and IP addresses that the certificate is valid for.
     pub client_names: BTreeSet<String>,

@@ -1,4 +1,4 @@
-//! What members report about themselves and, while they lead, about the others.
+//! The reports of members about themselves and, while they lead, about the others.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What all Kubernetes objects have in common.
+//! The parts that all Kubernetes objects have in common.
 
 use crds::MemberId;
 use jiff::Timestamp;

@@ -34,7 +34,7 @@ pub struct Leader<'a> {
     pub raft: &'a Raft,
 }
 
-/// What a membership change was decided on. The leader refuses the change unless all of it still holds.
+/// The facts that a membership change was decided on. The leader refuses the change unless all still hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Guard {
     pub leader: MemberId,

@@ -1,4 +1,4 @@
-//! Restores: what fills the first volume of a new store, or takes an existing store back.
+//! Restores, which fill the first volume of a new store or take an existing store back.
 
 use crds::TaskStoreRestoreStatus;
 use crds::destination::Lineage;
@@ -16,7 +16,7 @@ pub enum Restore {
     Ordered(Box<RestoreOrder>),
 }
 
-/// What a restore fills a volume with: a source, and how far to replay it.
+/// The source that a restore fills a volume from, and how far to replay it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RestoreOrder {
     pub source: BucketSource,
@@ -35,7 +35,7 @@ pub struct InPlace {
     pub identity: Lineage,
     pub safety_backup: bool,
     pub spec: TaskStoreRestoreSpec,
-    /// What to restore. Absent until the source is resolved.
+    /// The source and the moment to restore. Absent until the source is resolved.
     pub order: Option<RestoreOrder>,
     pub status: TaskStoreRestoreStatus,
 }

@@ -14,7 +14,7 @@ const READ_EVERY: SignedDuration = SignedDuration::from_hours(1);
 /// How often it is asked while a member meets a key that it has not shown, or while it does not answer.
 const READ_OFTEN: SignedDuration = SignedDuration::from_mins(1);
 
-/// What the API server last said about the issuer of the ServiceAccounts' tokens.
+/// The API server's last answer about the issuer of the ServiceAccounts' tokens.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Signer {
     /// The API server was never asked, because no store has rules.

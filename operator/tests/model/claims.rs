@@ -106,7 +106,7 @@ fn status_says_that_a_store_has_begun_without_a_claim() {
     assert!(progress.message.contains(words), "{}", progress.message);
 }
 
-/// As a GitOps tool does. The store has gone on since, and the claims hold less than its own volumes.
+/// A GitOps tool applies the spec again. The store has gone on, and the claims hold less than its volumes.
 #[test]
 fn a_cluster_that_is_created_again_with_the_same_claims_adopts_its_store() {
     let mut world = World::at_rest(3);

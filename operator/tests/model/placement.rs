@@ -134,7 +134,7 @@ fn status_says_what_a_volume_for_one_pod_needs() {
     );
 }
 
-/// As after an upgrade from the first release.
+/// The pods are as after an upgrade from the first release.
 #[test]
 fn pods_of_the_first_renderer_stay_until_the_user_changes_something() {
     let mut world = World::at_rest(3);

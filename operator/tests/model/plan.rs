@@ -370,7 +370,7 @@ fn voters_are_not_set_while_an_eviction_that_was_granted_is_under_way() {
     assert_eq!((actions, waiting), (vec![], vec![Waiting::Evictions]));
 }
 
-/// Like `decided`, but the recorded step of the operation may change.
+/// Returns actions and waits like `decided`, but the recorded step of the operation may change.
 fn decided_step(world: &World) -> (Vec<Action>, Vec<Waiting>) {
     let seen = world.look().expect("there is a cluster");
     let plan = world.think(&seen);

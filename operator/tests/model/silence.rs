@@ -22,7 +22,7 @@ use crate::world;
 
 /// The factor by which this test gives up a silent connection sooner than an operator.
 const FASTER: u32 = 50;
-/// What takes longer hangs.
+/// A request that takes longer counts as hanging.
 const LIMIT: Duration = Duration::from_secs(20);
 
 async fn config_maps(answers: Router) -> Api<ConfigMap> {

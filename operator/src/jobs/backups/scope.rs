@@ -1,4 +1,4 @@
-//! What all parts of the backups need: where they go, which are open, and which members can be asked.
+//! The destination of backups, the members that can be asked, and when an order is tried again.
 
 use crds::backup::{BackupPhase, TaskStoreBackupStatus};
 use crds::backup_policy::BackupPolicy;

@@ -1,7 +1,7 @@
 //! Brings new members in, up to the joint change that makes them voters. A scale-out and a replacement share
 //! these steps.
 //!
-//! All steps before it can be undone: learners are removed from the configuration, and the volumes of members
+//! All steps before that change can be undone: learners are removed from the configuration, and the volumes of members
 //! that never became voters are retired.
 
 use crds::MemberId;

@@ -9,7 +9,7 @@ use operator::world::Credentials;
 use super::World;
 use super::watches::View;
 
-/// What the last pass saw, and when it asked to be woken.
+/// The view of the last pass, and when it asked to be woken.
 #[derive(Clone)]
 pub struct Called {
     saw: View,

@@ -74,7 +74,7 @@ pub struct World {
     pub bucket: backups::Bucket,
     /// Until when the apps of terminating pods keep running.
     pub apps_end_at: Option<Timestamp>,
-    /// What the bucket answers to a restore, instead of the requested data.
+    /// The bucket's answer to a restore, instead of the requested data.
     pub bucket_says: Option<Filled>,
     /// The disruption budget as it was last written.
     rendered_budget: Option<PodDisruptionBudget>,
@@ -101,7 +101,7 @@ pub struct World {
     pub done: Vec<Action>,
     /// Whether the operator's process has just started: no member has reported to it, and it knows of no Secret.
     is_new_process: bool,
-    /// What triggers the next pass; none before the first one.
+    /// The trigger of the next pass; none before the first one.
     called: Option<calls::Called>,
     counter: u64,
 }

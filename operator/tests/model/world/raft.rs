@@ -28,7 +28,7 @@ pub struct Disk {
     pub outlasts_pod: bool,
     /// The feature level on the disk: Raft's, once the member has learned of it.
     pub feature_level: u32,
-    /// What the member reports about filling the disk.
+    /// The member's report about filling the disk.
     pub filled: Option<Filled>,
     /// How many of the clients' writes are on the disk.
     pub held: u64,

@@ -8,7 +8,7 @@ use operator::world::Observed;
 
 use super::{Refused, World};
 
-/// What goes wrong at the effect.
+/// The fault that hits the effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trouble {
     /// The process dies before it sends the request.
@@ -92,7 +92,7 @@ pub const TROUBLES: [Trouble; 22] = [
 pub struct Effects {
     pub done: usize,
     pub at: Option<(usize, Trouble)>,
-    /// What an API server that is behind still returns.
+    /// The old view that an API server returns while it is behind.
     pub earlier: Option<Seen>,
     stalled: Option<Stalled>,
     /// The kind of request that is forbidden, and for how many more passes.
