@@ -2040,9 +2040,9 @@ spec:
                       RestoreInPlace or RecoverClaims.
                     enum:
                     - Bootstrap
+                    - Adopt
                     - ScaleOut
                     - ScaleIn
-                    - Adopt
                     - Replace
                     - Rollout
                     - Recover
