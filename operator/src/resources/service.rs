@@ -12,8 +12,15 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::{Value, json};
 
-use super::{add_metadata, member_selector, metadata};
+use super::{add_metadata, annotation_of, member_selector, metadata};
 use crate::world::cluster_name;
+
+/// The ports of a member that Services show. Clients get only the first.
+const PORTS: [(&str, u16); 3] = [
+    ("client", CLIENT_PORT),
+    ("admin", ADMIN_PORT),
+    ("peers", PEER_PORT),
+];
 
 type Texts = BTreeMap<String, String>;
 type Keys = [Vec<String>; 2];
@@ -22,21 +29,10 @@ type Keys = [Vec<String>; 2];
 /// other to become Ready.
 pub fn peers(cluster: &TaskStoreCluster) -> Service {
     let name = names::peer_service(cluster_name(cluster));
-    Service {
-        metadata: described(cluster, name, Texts::new()),
-        spec: Some(ServiceSpec {
-            cluster_ip: Some("None".into()),
-            publish_not_ready_addresses: Some(true),
-            selector: Some(member_selector(cluster)),
-            ports: Some(vec![
-                port("client", CLIENT_PORT),
-                port("admin", ADMIN_PORT),
-                port("peers", PEER_PORT),
-            ]),
-            ..ServiceSpec::default()
-        }),
-        ..Service::default()
-    }
+    let mut spec = members(cluster, &PORTS);
+    spec.cluster_ip = Some("None".into());
+    spec.publish_not_ready_addresses = Some(true);
+    described(cluster, name, Texts::new(), spec)
 }
 
 /// Builds the Service for clients. It selects every Ready member, because followers forward requests to the
@@ -44,20 +40,34 @@ pub fn peers(cluster: &TaskStoreCluster) -> Service {
 pub fn clients(cluster: &TaskStoreCluster) -> Service {
     let name = names::client_service(cluster_name(cluster));
     let asked = &cluster.spec.service;
-    Service {
-        metadata: described(cluster, name, asked.annotations.clone()),
-        spec: Some(ServiceSpec {
-            type_: Some(asked.kind.as_str().into()),
-            selector: Some(member_selector(cluster)),
-            ports: Some(vec![port("client", CLIENT_PORT)]),
-            ..ServiceSpec::default()
-        }),
-        ..Service::default()
+    let mut spec = members(cluster, &PORTS[..1]);
+    spec.type_ = Some(asked.kind.as_str().into());
+    described(cluster, name, asked.annotations.clone(), spec)
+}
+
+/// Selects these ports of all members.
+fn members(cluster: &TaskStoreCluster, ports: &[(&str, u16)]) -> ServiceSpec {
+    let ports = ports.iter().map(|&(name, number)| ServicePort {
+        name: Some(name.into()),
+        port: i32::from(number),
+        target_port: Some(IntOrString::Int(i32::from(number))),
+        protocol: Some("TCP".into()),
+        ..ServicePort::default()
+    });
+    ServiceSpec {
+        selector: Some(member_selector(cluster)),
+        ports: Some(ports.collect()),
+        ..ServiceSpec::default()
     }
 }
 
-/// Returns the metadata of a Service with the user's labels and annotations, and records their keys.
-fn described(cluster: &TaskStoreCluster, name: String, annotations: Texts) -> ObjectMeta {
+/// Returns a Service with the user's labels and annotations, and records their keys.
+fn described(
+    cluster: &TaskStoreCluster,
+    name: String,
+    annotations: Texts,
+    spec: ServiceSpec,
+) -> Service {
     let mut metadata = metadata(cluster, name);
     let labels = cluster.spec.service.labels.clone();
     let keys: Keys = [&labels, &annotations].map(|texts| texts.keys().cloned().collect());
@@ -70,15 +80,17 @@ fn described(cluster: &TaskStoreCluster, name: String, annotations: Texts) -> Ob
         let annotations = metadata.annotations.get_or_insert_default();
         annotations.insert(annotation::FROM_SPEC.into(), json!(keys).to_string());
     }
-    metadata
+    Service {
+        metadata,
+        spec: Some(spec),
+        status: None,
+    }
 }
 
 /// Reads the recorded keys: those of labels, then those of annotations.
 fn recorded(metadata: &ObjectMeta) -> Keys {
-    let annotations = metadata.annotations.as_ref();
-    let keys = annotations.and_then(|all| all.get(annotation::FROM_SPEC));
-    keys.and_then(|keys| serde_json::from_str(keys).ok())
-        .unwrap_or_default()
+    let keys = annotation_of(metadata, annotation::FROM_SPEC).unwrap_or_default();
+    serde_json::from_str(keys).unwrap_or_default()
 }
 
 /// Whether a Service has the labels and annotations that the spec asks for, and none that the spec had earlier.
@@ -118,16 +130,6 @@ pub fn repair(found: &ObjectMeta, wanted: &Service) -> Value {
         patch["spec"]["loadBalancerSourceRanges"] = Value::Null;
     }
     patch
-}
-
-fn port(name: &str, number: u16) -> ServicePort {
-    ServicePort {
-        name: Some(name.into()),
-        port: i32::from(number),
-        target_port: Some(IntOrString::Int(i32::from(number))),
-        protocol: Some("TCP".into()),
-        ..ServicePort::default()
-    }
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use operator::world::Credentials;
 use super::World;
 use super::watches::View;
 
-/// What the last pass saw, and when it asked to be woken.
+/// The view of the last pass, and when it asked to be woken.
 #[derive(Clone)]
 pub struct Called {
     saw: View,
@@ -20,8 +20,8 @@ pub struct Called {
 fn watched(seen: &View) -> View {
     let mut seen = seen.clone();
     seen.1.credentials = Credentials::default();
-    seen.1.refused_growth.clear();
-    seen.1.rules = Default::default();
+    seen.1.answers.refused_growth.clear();
+    (seen.1.signer, seen.1.answers.told_rules) = Default::default();
     seen.1.backups.in_use.clear();
     seen.1.backups.is_any_in_use = false;
     seen
