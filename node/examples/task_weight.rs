@@ -61,7 +61,7 @@ struct Bench {
     state: State,
     index: u64,
     wall_time_ms: u64,
-    /// Every so many entries the tables are copied, and the copy is kept until the next one.
+    /// Entries between two copies of the tables. Each copy is kept until the next one.
     copy_every: Option<u64>,
     copy: Tables,
     /// Batches go to this many queues in turn; 0 stands for one.

@@ -42,7 +42,7 @@ pub struct Settings {
     /// A cluster of yours instead of the local one.
     #[arg(long, env = "TASKSTORE_KUBECONFIG")]
     kubeconfig: Option<PathBuf>,
-    /// Only so many packages.
+    /// The largest number of packages.
     #[arg(long)]
     tasks: Option<usize>,
     /// Uses the operator that is installed already; nothing is built.

@@ -22,7 +22,7 @@ const LEADER: &str = "127.0.0.2";
 /// What a member does with the calls of one stream.
 #[derive(Clone, Copy)]
 enum Manner {
-    /// Waits for so many calls, and then answers the last one first.
+    /// Waits for this number of calls, and then answers the last one first.
     Answers(usize),
     /// Answers each call, and names another member as the leader.
     Follows,

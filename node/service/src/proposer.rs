@@ -194,7 +194,7 @@ async fn turn(
     flights.is_empty() || !consensus.is_left_by_quorum(QUORUM_PATIENCE)
 }
 
-/// Waits until the log has room for an entry of so many bytes behind those in flight. Returns false if this member no
+/// Waits until the log has room for an entry of this size behind those in flight. Returns false if this member no
 /// longer leads, or no quorum hears it, so that the commands may go to another leader.
 async fn wait_for_room(bytes: usize, flights: &Flights, consensus: &Consensus) -> bool {
     while !consensus.budget().has_room(flights.bytes() + bytes) {

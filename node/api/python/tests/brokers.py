@@ -167,7 +167,7 @@ class RedisServer:
 
 
 def timeout(seconds: float) -> dict[str, object]:
-    """Return options with which Redis gives back tasks after so long. By default it is an hour."""
+    """Return options with which Redis gives back tasks after this time. By default it is an hour."""
     return {"visibility_timeout": seconds, "unacked_restore_interval": 0.5, "unacked_restore_throttle": 1}
 
 

@@ -75,7 +75,7 @@ impl Flights {
     }
 }
 
-/// Returns how many commands an entry needs to start beside so many others, the newest of which has `newest` commands.
+/// Returns how many commands an entry needs to start beside `entries` others, the newest of which has `newest` commands.
 fn wanted(entries: usize, newest: usize) -> usize {
     match entries {
         0 => 1,
