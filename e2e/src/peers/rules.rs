@@ -41,7 +41,7 @@ pub async fn compare(program: &Path, settings: &Settings) -> Result<()> {
     Ok(())
 }
 
-/// One figure over the turns with the same settings.
+/// The median and the spread of a figure, over the turns with the same settings.
 struct Figure {
     median: f64,
     /// The mean distance of the turns from their median.

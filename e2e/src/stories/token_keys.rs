@@ -50,7 +50,7 @@ pub async fn replaced(story: Story) -> Result<()> {
     store.token_file = Some(web);
     let load = Load::start(&store, "load").await?;
 
-    // One member starts without the Secret, and all others stop accepting its tokens.
+    // A follower restarts without the Secret, and the other members stop accepting the Secret's tokens.
     story.kubectl(&["delete", "secret", SECRET]).await?;
     let leader = store.leader().await?;
     store.delete_pod(&follower(&store, &leader).await?).await?;

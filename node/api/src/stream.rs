@@ -5,7 +5,7 @@
 //!         ◀─ answers ─┘
 //! ```
 //!
-//! One task owns the connection, from its opening to its end. Calls that are made at the same time leave in one write.
+//! The stream's task owns the connection for its whole life. Calls that are made at the same time leave in one write.
 //! When the connection ends, each caller learns whether its call may have been done.
 
 use std::collections::{HashMap, VecDeque};

@@ -70,9 +70,9 @@ pub fn authorities(found: &Secret) -> Option<Authorities> {
 /// A certificate that the cluster's CA signs. It lies in a Secret of its own.
 #[derive(Clone, Copy, Debug)]
 pub enum Leaf {
-    /// One member shows this certificate to its peers and to the operator.
+    /// The certificate that the named member shows to its peers and to the operator.
     Member(MemberId),
-    /// All members show this certificate on the client port.
+    /// The certificate that all members show on the client port.
     Client,
 }
 
