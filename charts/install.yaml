@@ -2394,9 +2394,9 @@ spec:
                       RestoreInPlace or RecoverClaims.
                     enum:
                     - Bootstrap
+                    - Adopt
                     - ScaleOut
                     - ScaleIn
-                    - Adopt
                     - Replace
                     - Rollout
                     - Recover
