@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -114,14 +114,9 @@ async fn carry(near: TcpStream, to: MemberName, mut line: watch::Receiver<Line>)
     let ((from_near, to_near), (from_far, to_far)) = (near.into_split(), far.into_split());
     let out = copy(from_near, to_far, line.clone());
     let back = copy(from_far, to_near, line.clone());
-    let mut both = std::pin::pin!(async { tokio::join!(out, back) });
-    loop {
-        let state = *line.borrow_and_update();
-        tokio::select! {
-            _ = &mut both, if matches!(state, Line::Whole | Line::Slow) => return,
-            changed = line.changed() => if changed.is_err() { return },
-            () = std::future::ready(()), if state == Line::Refused => return,
-        }
+    tokio::select! {
+        _ = join(out, back) => {}
+        _ = line.wait_for(|state| *state == Line::Refused) => {}
     }
 }
 
@@ -129,15 +124,18 @@ async fn carry(near: TcpStream, to: MemberName, mut line: watch::Receiver<Line>)
 async fn copy(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
-    line: watch::Receiver<Line>,
+    mut line: watch::Receiver<Line>,
 ) -> std::io::Result<()> {
     let mut piece = vec![0; PIECE_BYTES];
     loop {
-        let read = from.read(&mut piece).await?;
+        let read = from.read(&mut piece).await.unwrap_or(0);
+        // The line is looked at after each read, so nothing passes that was sent after `Cables::set` has cut it.
+        let passes = line.wait_for(|state| matches!(state, Line::Whole | Line::Slow));
+        let state = *passes.await.map_err(std::io::Error::other)?;
         if read == 0 {
             return Ok(());
         }
-        if *line.borrow() == Line::Slow {
+        if state == Line::Slow {
             tokio::time::sleep(PIECE_TAKES).await;
         }
         to.write_all(&piece[..read]).await?;
