@@ -8,12 +8,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use state::command::{
-    Claim, Command, CreateTasks, Entry, Extras, Lease, NewTask, Outcome, RulesChange, SetRules,
-    Settle, SettleAction, Tie,
+    Claim, Command, CreateTasks, Creation, Entry, Lease, Outcome, RulesChange, SetRules, Settle,
+    SettleAction,
 };
 use state::encoded::Encoded;
-use state::hash::of_payload;
-use state::id::{Name, TaskId};
+use state::id::Name;
 use state::tables::Tables;
 use state::{At, Bounds, FEATURE_LEVEL, State};
 use taskstore_api::v1;
@@ -119,28 +118,19 @@ impl Bench {
         for first in (0..ROWS).step_by(BATCH as usize) {
             let tasks = (first..first + BATCH)
                 .map(|n| {
-                    let task = NewTask {
-                        id: TaskId::parse(&uuid(n)).expect("a UUID is an id"),
+                    let group = n.checked_rem(groups);
+                    Creation::new(v1::NewTask {
+                        id: uuid(n),
                         kind: "mail".into(),
                         content_type: "text/plain".into(),
                         priority: 5,
                         not_before_ms: not_before_ms + if not_before_ms > 0 { n } else { 0 },
                         lease_ms: 3_600_000,
                         attempts_max: 3,
-                        payload_hash: of_payload(&payload),
                         payload: payload.clone(),
-                    };
-                    let group = n.checked_rem(groups);
-                    let group = group.map_or_else(String::new, |n| format!("customer-{n}"));
-                    let tie = Tie {
-                        group: group.into(),
-                        parent: None,
-                    };
-                    let extras = Extras {
-                        tie,
-                        ..Extras::default()
-                    };
-                    (task, extras)
+                        group: group.map_or_else(String::new, |n| format!("customer-{n}")),
+                        ..Default::default()
+                    })
                 })
                 .collect();
             let create = CreateTasks {

@@ -66,7 +66,7 @@ pub const REQUEST_HEADER_BYTES_MAX: usize = 16 << 10;
 pub const CONNECTION_REQUESTS_MAX: u32 = 1_024;
 /// Connections of the health port.
 pub const HEALTH_CONNECTIONS_MAX: usize = 64;
-/// Lease of a task that names none, in milliseconds.
+/// Lease of a task that names none, in milliseconds. Apply fills it in, so another value takes a new feature level.
 pub const LEASE_MS_DEFAULT: u64 = 30_000;
 /// Attempts of a task that names none: with the usual back-off they last 28 hours.
 pub const ATTEMPTS_DEFAULT: u32 = 40;
@@ -116,6 +116,8 @@ pub const DETAILS_BYTES_MAX: usize = 4 << 10;
 /// The memory of all labels, limits of time, traces and progress in a store, and that of one task without its texts.
 pub const ALL_DETAILS_BYTES_MAX: u64 = 256 << 20;
 pub const DETAILS_BYTES_BESIDE: u64 = 128;
+/// Bytes of the message of a new task beside payload, labels and carried fields. An entry holds a full batch with them.
+pub const TASK_MESSAGE_BYTES_BESIDE: usize = 900;
 /// The memory of a label without its text.
 pub const LABEL_BYTES_BESIDE: usize = 16;
 /// Errors of one task that are kept with their times, and bytes of the text of each but the current one.

@@ -13,6 +13,7 @@ use super::callers::{Callers, Shown};
 use super::convert::Arrival;
 use super::error::{Case, Problem};
 use super::operations::{Answered, Call, Operation};
+use super::unknown::Sent;
 use limits::{CALL_MS_MAX, CONNECTIONS_PASSED_ON_MAX};
 use service::clock::now_ms;
 use service::metrics::Metrics;
@@ -151,17 +152,17 @@ impl Calls {
         served.unwrap_or_else(|_| Err(Problem::new(Case::Internal, "the call was broken off")))
     }
 
-    /// Makes a call. The carried fields of tasks stand beside the request and beside the answer.
+    /// Makes a call. Encoded new tasks stand beside the request, and carried fields of tasks beside the answer.
     pub async fn call<Q: Call>(
         &self,
         request: Q,
-        carried: &[Carried],
+        sent: &[Sent],
         patience: Patience,
     ) -> Answered<(Q::Answer, Vec<Carried>)> {
         let arrival = Arrival {
             now_ms: now_ms(),
             level: self.door.feature_level(),
-            carried,
+            sent,
         };
         let answered = match request.ask(arrival) {
             Ok((request, answer)) => {

@@ -9,6 +9,7 @@ use super::creates;
 use super::error::Problem;
 use super::page_token;
 use super::records;
+use super::unknown::Sent;
 use limits::*;
 use service::request::{Here, List, ListQueues, Request};
 use state::command::{
@@ -17,7 +18,6 @@ use state::command::{
 };
 use state::id::{Name, Token};
 use state::record::command::Held;
-use state::task::carried::Carried;
 use state::task::failure;
 use state::task::queues::{QueueFilter, QueuePlace};
 use state::validate::{Bounded, Fields, REQUEST, each, shortened};
@@ -46,8 +46,9 @@ pub struct Arrival<'a> {
     pub now_ms: u64,
     /// The feature level of the store, which decides between old and new defaults.
     pub level: u32,
-    /// The carried fields of the new tasks, by their place in the list of the request.
-    pub carried: &'a [Carried],
+    /// The new tasks as they were encoded, by their place in the list of the request. Requests that the member makes
+    /// itself have none.
+    pub sent: &'a [Sent],
 }
 
 pub fn place(namespace: &str, queue: &str) -> Checked<(Name, Name)> {

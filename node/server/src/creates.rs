@@ -1,15 +1,17 @@
 //! Checks new tasks, and makes the command that creates them.
 
+use bytes::Bytes;
+use prost::Message;
 use taskstore_api::v1;
 
-use super::convert::{Arrival, Checked, or_minted, place};
+use super::convert::{Arrival, Checked, mint, place};
+use super::unknown::Sent;
 use limits::*;
 use service::level;
 use service::request::Request;
-use state::command::{CreateTasks, Extras, NewTask, Rejection};
-use state::creates;
+use state::command::{CreateTasks, Creation, Rejection};
 use state::id::Name;
-use state::task::details::Details;
+use state::task::carried::{self, Carried};
 use state::validate::{Fields, REQUEST, each};
 
 pub fn create(request: v1::CreateRequest, arrival: Arrival) -> Checked<Request> {
@@ -25,50 +27,21 @@ pub fn create_batch(request: v1::CreateBatchRequest, arrival: Arrival) -> Checke
     let tasks = each("tasks", request.tasks, |at, task| {
         new_task(at, task, arrival)
     })?;
-    // Everything else of a task is small.
-    let sizes = tasks
-        .iter()
-        .map(|(task, extras)| task.payload.len() + extras.bytes());
-    REQUEST.fits("tasks", sizes.sum(), BATCH_BYTES_MAX)?;
+    REQUEST.fits(
+        "tasks",
+        tasks.iter().map(Creation::bytes).sum(),
+        BATCH_BYTES_MAX,
+    )?;
     Ok(create_all(namespace, queue, tasks, arrival))
 }
 
-fn create_all(
-    namespace: Name,
-    queue: Name,
-    tasks: Vec<(NewTask, Extras)>,
-    arrival: Arrival,
-) -> Request {
+fn create_all(namespace: Name, queue: Name, tasks: Vec<Creation>, arrival: Arrival) -> Request {
     let create = CreateTasks {
         namespace,
         queue,
         tasks,
     };
     Request::Write(create.at_level(arrival.level))
-}
-
-/// Carried fields are among the details, and need no check of their own.
-fn details(at: Fields, task: &v1::NewTask, arrival: Arrival) -> Checked<Option<Box<Details>>> {
-    let carried = arrival.carried.get(at.place()).cloned();
-    let Some(details) = Details::of(task, carried.unwrap_or_default()) else {
-        return Ok(None);
-    };
-    if arrival.level < 5 {
-        // Clients add a trace by themselves, which must not cost the task while a store is upgraded.
-        return match details.decides() {
-            true => Err(Rejection::FeatureNotActive { level: 5 }.into()),
-            false => Ok(None),
-        };
-    }
-    labels(at, &task.labels)?;
-    at.time_ms("start_by_ms", task.start_by_ms, arrival.now_ms)?;
-    if task.start_by_ms != 0 && task.start_by_ms < task.not_before_ms {
-        let bound = "must not be before not_before_ms";
-        return Err(at.invalid("start_by_ms", bound).into());
-    }
-    let whole = "labels, traceparent and tracestate together";
-    at.fits(whole, details.bytes(), DETAILS_BYTES_MAX)?;
-    Ok(Some(details))
 }
 
 pub fn labels(at: Fields, labels: &[String]) -> Checked<()> {
@@ -81,31 +54,84 @@ pub fn labels(at: Fields, labels: &[String]) -> Checked<()> {
 }
 
 /// Checks a new task that is within its bounds, and gives it what its caller has left out.
-pub fn new_task(at: Fields, mut task: v1::NewTask, arrival: Arrival) -> Checked<(NewTask, Extras)> {
+pub fn new_task(at: Fields, mut task: v1::NewTask, arrival: Arrival) -> Checked<Creation> {
     if task.unique_key.is_empty() && (task.unique_running || task.replace) {
         return Err(at.invalid("unique_key", "must be given, too").into());
     }
-    let details = details(at, &task, arrival)?;
     if !task.parent.is_empty() {
         at.task_id("parent", &task.parent)?;
         if task.parent == task.id {
             return Err(at.invalid("parent", "must be another task").into());
         }
     }
-    task.id = or_minted(task.id);
-    let id = at.new_task_id(&task.id)?;
-    at.time_ms("not_before_ms", task.not_before_ms, arrival.now_ms)?;
-    if task.attempts_max == 0 {
-        task.attempts_max = level::attempts_default(arrival.level);
+    labels(at, &task.labels)?;
+    at.time_ms("start_by_ms", task.start_by_ms, arrival.now_ms)?;
+    if task.start_by_ms != 0 && task.start_by_ms < task.not_before_ms {
+        let bound = "must not be before not_before_ms";
+        return Err(at.invalid("start_by_ms", bound).into());
     }
-    Ok(creates::of_message(id, task, details))
+    let mut message = message(&task, arrival.sent.get(at.place()));
+    if task.id.is_empty() {
+        task.id = mint();
+        // Of two values of a field, protobuf takes the later one.
+        let id = v1::NewTask {
+            id: task.id.clone(),
+            ..v1::NewTask::default()
+        };
+        message = [&message[..], &id.encode_to_vec()].concat().into();
+    }
+    at.new_task_id(&task.id)?;
+    at.time_ms("not_before_ms", task.not_before_ms, arrival.now_ms)?;
+    let mut new = Creation::of_message(task, message);
+    if arrival.level < 5 {
+        for_first_levels(&mut new, arrival.level)?;
+    }
+    if let Some(details) = &new.extras.details {
+        let whole = "labels, traceparent and tracestate together";
+        at.fits(whole, details.bytes(), DETAILS_BYTES_MAX)?;
+    }
+    Ok(new)
+}
+
+/// Returns the message that the log gets of a task: the bytes that its caller has sent. Protobuf lets a caller repeat
+/// fields without end, or send a task in parts. Such a task is encoded anew, so that the log gets what was checked.
+fn message(task: &v1::NewTask, sent: Option<&Sent>) -> Bytes {
+    let carried = match sent {
+        None | Some(Sent::Nothing) => return task.encode_to_vec().into(),
+        Some(Sent::Parts(parts)) => Carried::of(parts),
+        Some(Sent::Whole(message)) => {
+            let carried = Carried::of(message);
+            let labels: usize = task.labels.iter().map(String::len).sum();
+            let counted = task.payload.len() + labels + carried.bytes().len();
+            if message.len() <= counted + TASK_MESSAGE_BYTES_BESIDE {
+                return message.clone();
+            }
+            carried
+        }
+    };
+    let encoded = task.encode_to_vec();
+    let typed = carried::fields(&encoded).filter(|(number, _)| *number < carried::FIRST);
+    let fields = typed.map(|(_, field)| field).chain([carried.bytes()]);
+    fields.flatten().copied().collect()
+}
+
+/// Leaves of a task what the commands of the first levels can say.
+fn for_first_levels(new: &mut Creation, level: u32) -> Checked<()> {
+    if new.task.attempts_max == 0 {
+        new.task.attempts_max = level::attempts_default(level);
+    }
+    // Clients add a trace by themselves, which must not cost the task while a store is upgraded.
+    match new.extras.details.take() {
+        Some(details) if !details.deciding().is_empty() => {
+            Err(Rejection::FeatureNotActive { level: 5 }.into())
+        }
+        _ => Ok(()),
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
-    use prost::Message;
-    use state::task::carried::Carried;
+    use state::command::Extras;
 
     use super::*;
     use crate::convert::tests::fits;
@@ -114,7 +140,7 @@ mod tests {
     const ARRIVAL: Arrival = Arrival {
         now_ms: 0,
         level: 1,
-        carried: &[],
+        sent: &[],
     };
 
     /// Every text, number and payload of the batch is as large as allowed, and one entry still holds the
@@ -128,23 +154,53 @@ mod tests {
         for task in &mut largest.tasks {
             (task.run_ms_max, task.start_by_ms) = (u64::MAX, NOT_BEFORE_AHEAD_MS_MAX);
         }
-        let create = |batch: v1::CreateBatchRequest| {
-            let carried = batch
-                .tasks
-                .iter()
-                .map(|task| Carried::of(&task.encode_to_vec()));
-            let carried = &carried.collect::<Vec<_>>();
+        let create = |batch| {
             create_batch(
                 batch,
                 Arrival {
                     level: 5,
-                    carried,
                     ..ARRIVAL
                 },
             )
         };
         fits(create(largest).unwrap());
         assert!(create(batch(vec![7; bytes], "s".into())).is_err());
+    }
+
+    #[test]
+    fn a_batch_whose_tasks_repeat_fields_fits_into_an_entry() {
+        let mut batch = batch(Vec::new(), String::new());
+        let payload = Bytes::from(vec![7; BATCH_BYTES_MAX / BATCH_ITEMS_MAX]);
+        batch.tasks.fill(v1::NewTask {
+            payload,
+            priority: 1,
+            ..Default::default()
+        });
+        let priority = v1::NewTask {
+            priority: 1,
+            ..Default::default()
+        };
+        // The payload's number and length take three bytes, and each priority two.
+        for repeats in [(TASK_MESSAGE_BYTES_BESIDE - 5) / 2, 2_000] {
+            let message = [
+                batch.tasks[0].encode_to_vec(),
+                priority.encode_to_vec().repeat(repeats),
+            ];
+            let message = Bytes::from(message.concat());
+            let sent = batch.tasks.iter().map(|_| Sent::Whole(message.clone()));
+            let sent = &sent.collect::<Vec<_>>();
+            fits(
+                create_batch(
+                    batch.clone(),
+                    Arrival {
+                        level: 5,
+                        sent,
+                        ..ARRIVAL
+                    },
+                )
+                .unwrap(),
+            );
+        }
     }
 
     fn batch(payload: Vec<u8>, tracestate: String) -> v1::CreateBatchRequest {
@@ -182,11 +238,10 @@ mod tests {
         };
         let arrival = Arrival {
             level: 4,
-            carried: &[Carried::of(&task.encode_to_vec())],
             ..ARRIVAL
         };
-        let (_, extras) = new_task(REQUEST, task.clone(), arrival).unwrap();
-        assert_eq!(extras, Extras::default());
+        let new = new_task(REQUEST, task.clone(), arrival).unwrap();
+        assert_eq!(new.extras, Extras::default());
         task.labels.push("customer=7".into());
         assert!(new_task(REQUEST, task, arrival).is_err());
     }

@@ -307,9 +307,9 @@ fn serve<Q: Call>(
         let decoded = frames::decode::<Q>(request.clone())
             .map_err(|malformed| Problem::field("message", format!("is malformed: {malformed}")))?;
         let operation = Q::operation();
-        let carried = unknown::read(operation.request, &request)?;
+        let sent = unknown::read(operation.request, &request)?;
         drop(request);
-        let (answer, carried) = calls.call(decoded, &carried, patience).await?;
+        let (answer, carried) = calls.call(decoded, &sent, patience).await?;
         Ok(unknown::write(
             operation.answer,
             answer.encode_to_vec(),

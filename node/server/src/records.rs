@@ -2,6 +2,8 @@
 
 pub mod single;
 
+use std::borrow::Cow;
+
 use taskstore_api::v1;
 
 use super::answer::fitting;
@@ -17,6 +19,7 @@ use state::command::{Command, Outcome, Settle};
 use state::id::{Key, Name, Token};
 use state::record::command::{Condition, Effect, Held, Part, Record, Refused, Write, Written};
 use state::record::effects::{CreateTask, ExtendLease, Release, SettleTask};
+use state::task::details::Details;
 use state::validate::{Fields, Invalid, REQUEST, each};
 
 pub fn get(request: v1::GetRecordsRequest) -> Asked<impl Reply<v1::GetRecordsResponse>> {
@@ -112,20 +115,46 @@ fn whole(
     conditions: Vec<Condition>,
     effects: Vec<Effect>,
 ) -> Write {
-    let mut hasher = blake3::Hasher::new();
-    postcard::to_io(&(&conditions, &effects), &mut hasher).expect("plain values always encode");
     Write {
         namespace,
         request_id: or_minted(request_id),
-        body_hash: *hasher
-            .finalize()
-            .as_bytes()
-            .first_chunk()
-            .expect("a BLAKE3 hash has 32 bytes"),
+        body_hash: body_hash(&conditions, &effects),
         conditions,
         effects,
         waits: false,
     }
+}
+
+/// Hashes what a write asks for, by which apply knows its copies. New tasks count with their typed fields alone, in the
+/// form of level 4: a copy may have another trace, another encoder, or come after the store was raised.
+fn body_hash(conditions: &[Condition], effects: &[Effect]) -> [u8; 16] {
+    let mut details = Vec::new();
+    let typed = effects
+        .iter()
+        .enumerate()
+        .map(|(place, effect)| match effect {
+            Effect::CreateTask(create) => {
+                let deciding = create.new.extras.details.as_deref().map(Details::deciding);
+                details.extend(
+                    deciding
+                        .filter(|fields| !fields.is_empty())
+                        .map(|fields| (place, fields)),
+                );
+                Cow::Owned(create.clone().at_level(4))
+            }
+            _ => Cow::Borrowed(effect),
+        });
+    let typed: Vec<_> = typed.collect();
+    let mut hasher = blake3::Hasher::new();
+    postcard::to_io(&(conditions, typed), &mut hasher).expect("plain values always encode");
+    for of_one in details {
+        postcard::to_io(&of_one, &mut hasher).expect("plain values always encode");
+    }
+    let hash = hasher.finalize();
+    *hash
+        .as_bytes()
+        .first_chunk()
+        .expect("a BLAKE3 hash has 32 bytes")
 }
 
 /// Returns the error for a message that has none of its fields.
@@ -155,14 +184,9 @@ fn effect(at: Fields, effect: v1::Effect, namespace: &Name, arrival: Arrival) ->
                 .task
                 .filter(|task| !task.id.is_empty())
                 .ok_or_else(|| at.invalid("id", "must be given"))?;
-            let (task, extras) = creates::new_task(at, task, arrival)?;
+            let new = creates::new_task(at, task, arrival)?;
             let queue = at.name("queue", &create.queue)?;
-            let create = CreateTask {
-                queue,
-                task,
-                extras,
-            };
-            Ok(create.at_level(arrival.level))
+            Ok(CreateTask { queue, new }.at_level(arrival.level))
         }
         Some(Asked::Settle(settle)) => self::settle(at, settle, namespace),
         Some(on_record) => Ok(Effect::on_record(at, on_record)?),

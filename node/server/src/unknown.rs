@@ -1,9 +1,10 @@
 //! Handles the fields of tasks that this version may not know, in encoded messages, since prost drops such fields. One
-//! that decides is refused: the task would run without the limit that its creator has given it. Carried ones are cut out
-//! of requests and put into answers.
+//! that decides is refused: the task would run without the limit that its creator has given it. Carried ones stay in
+//! the bytes of a new task, and are put into answers.
 
 use std::slice;
 
+use ::bytes::Bytes;
 use prost::Name;
 use prost::encoding::{bytes, decode_key, decode_varint};
 use taskstore_api::v1;
@@ -12,29 +13,49 @@ use super::error::Problem;
 use super::protocol::{self, Field, Kind, Message};
 use state::task::carried::{self, Carried, fields};
 
-/// Returns the carried fields of the new tasks in a well-formed request, by their place in its list.
-pub fn read(request: &Message, encoded: &[u8]) -> Result<Vec<Carried>, Problem> {
+/// A new task as its caller has encoded it.
+#[derive(Debug, Default)]
+pub enum Sent {
+    #[default]
+    Nothing,
+    Whole(Bytes),
+    /// The joined parts of a task. They may say more than the decoded request does, since a decoder drops a part when
+    /// another field of its `oneof` follows.
+    Parts(Vec<u8>),
+}
+
+impl Sent {
+    fn add(&mut self, part: &Bytes) {
+        match self {
+            Sent::Nothing => *self = Sent::Whole(part.clone()),
+            Sent::Whole(first) => *self = Sent::Parts([&first[..], part].concat()),
+            Sent::Parts(parts) => parts.extend_from_slice(part),
+        }
+    }
+}
+
+/// Returns the new tasks in a well-formed request, by their place in its list.
+pub fn read(request: &Message, encoded: &Bytes) -> Result<Vec<Sent>, Problem> {
     let mut found = Vec::new();
     look(request, encoded, 0, &mut found)?;
-    Ok(found.iter().map(|task| Carried::of(task)).collect())
+    Ok(found)
 }
 
 fn look(
     message: &Message,
-    encoded: &[u8],
+    encoded: &Bytes,
     place: usize,
-    found: &mut Vec<Vec<u8>>,
+    found: &mut Vec<Sent>,
 ) -> Result<(), Problem> {
     if message.name == v1::NewTask::NAME {
-        for (number, field) in fields(encoded) {
-            if number >= carried::FIRST {
-                found.resize_with(found.len().max(place + 1), Vec::new);
-                found[place].extend_from_slice(field);
-            } else if !message.fields.iter().any(|known| known.number == number) {
+        for (number, _) in fields(encoded).filter(|(number, _)| *number < carried::FIRST) {
+            if !message.fields.iter().any(|known| known.number == number) {
                 let why = format!("has the field number {number}, which needs a newer store");
                 return Err(Problem::field("task", why));
             }
         }
+        found.resize_with(found.len().max(place + 1), Sent::default);
+        found[place].add(encoded);
         return Ok(());
     }
     for (outer, inner) in messages_in(message) {
@@ -42,7 +63,7 @@ fn look(
         for (index, (_, item)) in items.enumerate() {
             // A field that is no list may come in several parts, which protobuf joins.
             let place = if outer.is_list { index } else { place };
-            look(inner, content(item), place, found)?;
+            look(inner, &encoded.slice_ref(content(item)), place, found)?;
         }
     }
     Ok(())
@@ -112,7 +133,7 @@ mod tests {
             let inner = std::mem::take(&mut encoded);
             bytes::encode(number, &inner, &mut encoded);
         }
-        read(protocol::message(request), &encoded).is_err()
+        read(protocol::message(request), &encoded.into()).is_err()
     }
 
     #[test]

@@ -120,7 +120,7 @@ impl Needs {
             | Command::CreateTasks(create) => {
                 self.queue(&create.namespace, &create.queue);
                 let mut tasks = create.tasks.iter();
-                if tasks.any(|(_, extras)| extras.tie.parent.is_some()) {
+                if tasks.any(|new| new.extras.tie.parent.is_some()) {
                     self.some_queue(right, &create.namespace);
                 }
             }

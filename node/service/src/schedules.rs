@@ -18,13 +18,10 @@ use raft::consensus::Role;
 use state::State;
 use state::access::{Caller, Right};
 use state::clocks::WallTime;
-use state::command::{Command, CreateTasks, Extras, NewTask, Outcome, Rejection};
-use state::creates;
+use state::command::{Command, CreateTasks, Creation, Outcome, Rejection};
 use state::id::{Name, TaskId};
 use state::schedule::command::{Change, Tick};
 use state::schedule::row::ScheduleRow;
-use state::task::carried::Carried;
-use state::task::details::Details;
 
 /// Shortest pause between two looks at the schedules, so that many ticks share one entry.
 const LOOK_PAUSE: Duration = Duration::from_millis(20);
@@ -104,7 +101,7 @@ impl Service {
         let create = CreateTasks {
             namespace: namespace.clone(),
             queue: queue_of(&schedule),
-            tasks: vec![task_of(schedule, id.clone())],
+            tasks: vec![task_of(schedule, id)],
         };
         self.write(&Command::CreateTasks(create), deadline).await
     }
@@ -163,7 +160,7 @@ pub fn tick_of(namespace: Name, row: &ScheduleRow, now_ms: u64) -> Tick {
     let next_ms = after(&schedule, row.next_ms.0, now_ms);
     let queue = queue_of(&schedule);
     let tasks = match row.next_ms <= WallTime(now_ms) {
-        true => vec![task_of(schedule, row.task_id(row.next_ms))],
+        true => vec![task_of(schedule, &row.task_id(row.next_ms))],
         // The clock was set back since the tick was computed, so the tick is still to come.
         false => Vec::new(),
     };
@@ -183,10 +180,11 @@ fn queue_of(schedule: &v1::Schedule) -> Name {
     Name::parse(&schedule.queue).expect("the name was checked when the schedule was set")
 }
 
-fn task_of(schedule: v1::Schedule, id: TaskId) -> (NewTask, Extras) {
-    let template = schedule.task.unwrap_or_default();
-    let details = Details::of(&template, Carried::of(&template.encode_to_vec()));
-    creates::of_message(id, template, details)
+fn task_of(schedule: v1::Schedule, id: &TaskId) -> Creation {
+    Creation::new(v1::NewTask {
+        id: id.to_string(),
+        ..schedule.task.unwrap_or_default()
+    })
 }
 
 fn schedule(definition: &[u8]) -> v1::Schedule {

@@ -21,16 +21,16 @@ use raft::testing::cluster::{Above, ClusterOf, id};
 use raft::transport::peers::Peers;
 use raft::transport::wire::Facts;
 use state::command::{
-    Act, Action, Claim, Claimed, Command, Create, CreateTasks, Extras, Filter, Lease, NewTask,
-    Outcome, Rejection, Selection, Settle, SettleAction, Target,
+    Act, Action, Claim, Claimed, Command, Create, CreateTasks, Filter, Lease, NewTask, Outcome,
+    Rejection, Selection, Settle, SettleAction, Target,
 };
 use state::id::{Key, Name, TaskId, Token};
 use state::record::command::{Effect, Held};
 use state::record::effects::{Acquire, ExtendLease};
 use state::task::read::Page;
 use state::task::show::Shown;
+use state::testing::creation;
 use state::testing::records::write;
-use state::testing::{details_of, task};
 use storage::store::Store;
 
 pub type Cluster = ClusterOf<Service>;
@@ -854,18 +854,14 @@ async fn a_follower_answers_as_its_leader_does_at_every_level() {
         let raise = Request::Write(Command::SetLevel(level));
         cluster.ask(leader, raise).await.unwrap();
         let id = format!("t{level}");
-        let details = details_of(&v1::NewTask {
+        let traced = v1::NewTask {
             traceparent: "00-1".into(),
             ..Default::default()
-        });
-        let extras = Extras {
-            details: details.filter(|_| level >= 5),
-            ..Extras::default()
         };
         let create = CreateTasks {
             namespace: name("n"),
             queue: name("q"),
-            tasks: vec![(task(&id), extras)],
+            tasks: vec![creation(&id, traced)],
         };
         cluster
             .ask(leader, Request::Write(create.at_level(level)))

@@ -15,7 +15,7 @@ fn main() -> ExitCode {
     storage::version::play_next(|command| match command {
         Command::CreateTasks(create) => {
             let mut tasks = create.tasks.iter();
-            tasks.any(|(task, _)| task.kind == NEW_KIND)
+            tasks.any(|new| new.task.kind == NEW_KIND)
         }
         _ => false,
     });

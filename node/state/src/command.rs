@@ -13,7 +13,7 @@ use taskstore_api::v1;
 use super::access::Denial;
 use super::access::guard::Called;
 use super::access::row::AccessRow;
-pub use super::creates::{CreateTasks, Extras, Tie, Unique};
+pub use super::creates::{CreateTasks, Creation, Extras, Tie, Unique};
 use super::encoded::Encoded;
 use super::id::{Key, Name, TaskId, Token};
 use super::numbers::Seq;
@@ -112,7 +112,7 @@ impl Command {
             Command::Create(create) => create.tasks,
             Command::CreateUnique(create)
             | Command::CreateTied(create)
-            | Command::CreateTasks(create) => create.with(|(task, _)| task).tasks,
+            | Command::CreateTasks(create) => create.with(|new| new.task).tasks,
             Command::Write(write) => write.new_tasks().cloned().collect(),
             Command::Schedule(change) => change.into_new_tasks(),
             Command::Called(called) => called.command.into_new_tasks(),

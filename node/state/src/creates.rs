@@ -1,18 +1,24 @@
 //! The command that creates tasks. Those of the first feature levels stand in `old/creates.rs`, and come to the same.
+//!
+//! From level 5 on, the log has each new task as the message that its creator has encoded. So a new field of a task needs
+//! no new command.
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
+use bytes::Bytes;
+use prost::Message;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use taskstore_api::v1;
 
 use super::command::NewTask;
 use super::hash;
 use super::id::{Name, TaskId};
+use super::task::carried::{self, Carried};
 use super::task::details::Details;
 use limits::LEASE_MS_DEFAULT;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct CreateTasks<T = (NewTask, Extras)> {
+pub struct CreateTasks<T = Creation> {
     pub namespace: Name,
     pub queue: Name,
     pub tasks: Vec<T>,
@@ -29,19 +35,21 @@ impl<T> CreateTasks<T> {
     }
 }
 
+/// A task to create. Persisted as the hash of its payload and its message.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Creation {
+    pub task: NewTask,
+    pub extras: Extras,
+    /// The encoded `v1::NewTask` that the other fields were read from. Commands of the first levels have none.
+    pub(crate) message: Option<Bytes>,
+}
+
 /// The fields that few new tasks have.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Extras {
     pub unique: Option<Unique>,
     pub tie: Tie,
     pub details: Option<Box<Details>>,
-}
-
-impl Extras {
-    /// The bytes that the caller brings along beside the payload. Everything else of a task is small.
-    pub fn bytes(&self) -> usize {
-        self.details.as_deref().map_or(0, Details::bytes)
-    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,47 +62,83 @@ pub struct Unique {
     pub replace: bool,
 }
 
-/// Makes a new task of a message whose fields were checked. `details` are those of the message.
-pub fn of_message(
-    id: TaskId,
-    message: v1::NewTask,
-    details: Option<Box<Details>>,
-) -> (NewTask, Extras) {
-    let task = NewTask {
-        id,
-        kind: message.kind,
-        content_type: message.content_type,
-        priority: message.priority as u8,
-        not_before_ms: message.not_before_ms,
-        lease_ms: match message.lease_ms {
-            0 => LEASE_MS_DEFAULT,
-            named => named,
-        },
-        attempts_max: message.attempts_max,
-        payload_hash: hash::of_payload(&message.payload),
-        payload: message.payload,
-    };
-    let unique = (!message.unique_key.is_empty()).then_some(Unique {
-        key: message.unique_key,
-        running: message.unique_running,
-        replace: message.replace,
-    });
-    let tie = Tie {
-        group: message.group.into(),
-        parent: TaskId::parse(&message.parent).ok(),
-    };
-    let extras = Extras {
-        unique,
-        tie,
-        details,
-    };
-    (task, extras)
-}
-
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tie {
     /// The group of the task; empty if it has none.
     pub group: Arc<str>,
     /// The task that waits until this one is finished.
     pub parent: Option<TaskId>,
+}
+
+impl Creation {
+    /// Takes a task whose fields were checked, and the message that it was decoded from.
+    pub fn of_message(checked: v1::NewTask, message: Bytes) -> Creation {
+        let payload_hash = hash::of_payload(&checked.payload);
+        Creation::with_hash(checked, message, payload_hash)
+    }
+
+    /// Takes a task that the store has made itself, such as that of a schedule.
+    pub fn new(checked: v1::NewTask) -> Creation {
+        let message = checked.encode_to_vec().into();
+        Creation::of_message(checked, message)
+    }
+
+    fn with_hash(new: v1::NewTask, message: Bytes, payload_hash: [u8; 16]) -> Creation {
+        let details = Details::of(&new, Carried::of(&message));
+        let task = NewTask {
+            id: TaskId::unchecked(&new.id),
+            kind: new.kind,
+            content_type: new.content_type,
+            priority: new.priority as u8,
+            not_before_ms: new.not_before_ms,
+            lease_ms: match new.lease_ms {
+                0 => LEASE_MS_DEFAULT,
+                named => named,
+            },
+            attempts_max: new.attempts_max,
+            payload_hash,
+            payload: new.payload,
+        };
+        let unique = (!new.unique_key.is_empty()).then_some(Unique {
+            key: new.unique_key,
+            running: new.unique_running,
+            replace: new.replace,
+        });
+        let tie = Tie {
+            group: new.group.into(),
+            parent: (!new.parent.is_empty()).then(|| TaskId::unchecked(&new.parent)),
+        };
+        let extras = Extras {
+            unique,
+            tie,
+            details,
+        };
+        Creation {
+            task,
+            extras,
+            message: Some(message),
+        }
+    }
+
+    /// The bytes of payload and details. Everything else of a task is small.
+    pub fn bytes(&self) -> usize {
+        self.task.payload.len() + self.extras.details.as_deref().map_or(0, Details::bytes)
+    }
+}
+
+impl Serialize for Creation {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        match &self.message {
+            Some(message) => (self.task.payload_hash, message).serialize(to),
+            None => Err(ser::Error::custom("a task of level 5 needs its message")),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Creation {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Creation, D::Error> {
+        let (payload_hash, message) = <([u8; 16], Bytes)>::deserialize(from)?;
+        let new = carried::decode_rest(&message).map_err(de::Error::custom)?;
+        Ok(Creation::with_hash(new, message, payload_hash))
+    }
 }

@@ -1,4 +1,5 @@
-//! Tests that carried fields come back byte for byte, also those that this version does not know.
+//! Tests that a task reaches the log as it was sent, and that its carried fields come back byte for byte, also those
+//! that this version does not know.
 
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
@@ -15,7 +16,7 @@ use server::sites::Sites;
 use service::Door;
 use service::request::{Error, Request, Response};
 use state::command::{Command, Outcome};
-use state::testing::World;
+use state::testing::{World, id, name};
 use state::{Bounds, FEATURE_LEVEL};
 use taskstore_api::frames::{HEAD_BYTES, put_bytes};
 use taskstore_api::v1;
@@ -24,17 +25,23 @@ use tower::ServiceExt;
 use crate::port::INCARNATION;
 use crate::stream::Caller;
 
-/// A real state without a log before it.
-struct Store(Mutex<World>);
+/// A real state, and the last command as a log would have it.
+struct Store(Mutex<World>, Mutex<Vec<u8>>);
+
+impl Store {
+    fn apply(&self, world: &mut World, command: &Command) -> Response {
+        let mut logged = self.1.lock().unwrap();
+        *logged = command.encode();
+        Response::Outcome(world.one(postcard::from_bytes(&logged).unwrap()))
+    }
+}
 
 impl Door for Store {
     fn call(&self, request: Request, _: Instant) -> BoxFuture<'_, Result<Response, Error>> {
         let mut world = self.0.lock().unwrap();
         let response = match request {
-            Request::Write(command) => Response::Outcome(world.one(command)),
-            Request::WriteRecords { write, .. } => {
-                Response::Outcome(world.one(Command::Write(write)))
-            }
+            Request::Write(command) => self.apply(&mut world, &command),
+            Request::WriteRecords { write, .. } => self.apply(&mut world, &Command::Write(write)),
             Request::Claim { claim, .. } => {
                 let Outcome::Claimed(tasks) = world.one(Command::Claim(claim)) else {
                     panic!("a claim has another outcome");
@@ -75,10 +82,8 @@ struct Client {
 
 impl Client {
     async fn new(has_stream: bool) -> Client {
-        let store = Arc::new(Store(Mutex::new(World::at_level(
-            FEATURE_LEVEL,
-            Bounds::default(),
-        ))));
+        let world = World::at_level(FEATURE_LEVEL, Bounds::default());
+        let store = Arc::new(Store(Mutex::new(world), Mutex::default()));
         let router = server::router(
             Calls::new(store.clone(), Arc::default()),
             INCARNATION,
@@ -151,6 +156,24 @@ fn create(task: Vec<u8>) -> Vec<u8> {
     holding(create, 3, &[task])
 }
 
+/// Returns the effect that creates a task.
+fn effect(task: Vec<u8>) -> Vec<u8> {
+    let create = v1::CreateTask {
+        queue: "q".into(),
+        task: None,
+    };
+    holding((), 5, &[holding(create, 2, &[task])])
+}
+
+fn write(effect: Vec<u8>) -> Vec<u8> {
+    let write = v1::WriteRequest {
+        namespace: "n".into(),
+        request_id: "w".into(),
+        ..Default::default()
+    };
+    holding(write, 4, &[effect])
+}
+
 /// The first field of a message, still encoded. Each answer has its tasks there.
 #[derive(Message)]
 struct First {
@@ -186,15 +209,7 @@ async fn carried_fields_come_back_as_they_came_whether_the_store_knows_them_or_n
             }],
             ..Default::default()
         };
-        let effect = holding(
-            v1::CreateTask {
-                queue: queue(),
-                task: None,
-            },
-            2,
-            &[new_task("d")],
-        );
-        let write = holding(write, 4, &[holding((), 5, &[effect])]);
+        let write = holding(write, 4, &[effect(new_task("d"))]);
         client.call("Records/Write", write).await.unwrap();
 
         let get = v1::GetRequest {
@@ -239,6 +254,72 @@ async fn carried_fields_come_back_as_they_came_whether_the_store_knows_them_or_n
         }
         assert_eq!(ids, "cabcdabcd");
     }
+}
+
+#[tokio::test]
+async fn the_log_has_a_task_byte_for_byte_as_it_was_sent() {
+    let mut client = Client::new(true).await;
+    for (method, request, task) in [
+        ("Tasks/Create", create(new_task("a")), new_task("a")),
+        ("Tasks/Create", create(new_task("")), new_task("")),
+        ("Records/Write", write(effect(new_task("c"))), new_task("c")),
+    ] {
+        client.call(method, request).await.unwrap();
+        let logged = client.store.1.lock().unwrap();
+        assert!(
+            logged.windows(task.len()).any(|bytes| bytes == task),
+            "{method}"
+        );
+    }
+    assert_eq!(client.store.0.lock().unwrap().state.task_rows(), 3);
+}
+
+#[tokio::test]
+async fn a_part_of_a_task_that_was_never_checked_does_not_reach_the_log() {
+    let mut client = Client::new(true).await;
+    let unchecked = v1::NewTask {
+        priority: 200,
+        ..Default::default()
+    };
+    let delete = v1::Effect {
+        effect: Some(v1::effect::Effect::Delete(v1::Delete::default())),
+    };
+    // Each field of a `oneof` takes the place of the one before.
+    let parts = [
+        effect(unchecked.encode_to_vec()),
+        delete.encode_to_vec(),
+        effect(new_task("a")),
+    ];
+    client
+        .call("Records/Write", write(parts.concat()))
+        .await
+        .unwrap();
+    let world = client.store.0.lock().unwrap();
+    let shown = world.state.get(&name("n"), &id("a")).unwrap();
+    assert_eq!(
+        (shown.task.priority, shown.carried.bytes()),
+        (0, &later("a")[..])
+    );
+}
+
+#[tokio::test]
+async fn a_copy_of_a_write_may_have_another_trace_but_no_other_labels() {
+    let mut client = Client::new(true).await;
+    let mut send = async |traceparent: &str, label: &str| {
+        let task = v1::NewTask {
+            id: "a".into(),
+            traceparent: traceparent.into(),
+            labels: vec![label.into()],
+            ..Default::default()
+        };
+        client
+            .call("Records/Write", write(effect(task.encode_to_vec())))
+            .await
+    };
+    let done = send("00-1", "customer=7").await.unwrap();
+    assert_eq!(send("00-2", "customer=7").await, Ok(done));
+    let refused = send("00-1", "customer=8").await.unwrap_err();
+    assert!(refused.contains("REQUEST_ID_REUSED"), "{refused}");
 }
 
 #[tokio::test]

@@ -237,11 +237,11 @@ pub fn agree(request: &Request) -> Response {
             Response::Outcome(Outcome::Created(vec![Ok(created)]))
         }
         Request::Write(Command::CreateUnique(create) | Command::CreateTasks(create)) => {
-            let created = create.tasks.iter().map(|(task, extras)| {
+            let created = create.tasks.iter().map(|new| {
                 Ok(Created {
-                    id: task.id.clone(),
+                    id: new.task.id.clone(),
                     revision: 1 << 60,
-                    existed: extras.unique.is_some(),
+                    existed: new.extras.unique.is_some(),
                 })
             });
             Response::Outcome(Outcome::Created(created.collect()))

@@ -52,8 +52,7 @@ fn commands(index: u64, claimed: &mut Vec<Claimed>) -> Vec<Command> {
         0 if index > SECOND_LEVEL => {
             let create = Effect::Create(CreateTask {
                 queue,
-                task: new(2 * index),
-                extras: Extras::default(),
+                new: (new(2 * index), Extras::default()).into(),
             });
             let effects = vec![add("n", 1), put(&format!("k{}", index % 5), "v"), create];
             let write = write(&format!("w{index}"), vec![], effects);
@@ -70,8 +69,8 @@ fn commands(index: u64, claimed: &mut Vec<Claimed>) -> Vec<Command> {
                 namespace,
                 queue,
                 tasks: vec![
-                    (new(2 * index), Some(unique).into()),
-                    (new(2 * index + 1), Extras::default()),
+                    (new(2 * index), Some(unique).into()).into(),
+                    (new(2 * index + 1), Extras::default()).into(),
                 ],
             })]
         }

@@ -20,7 +20,7 @@ pub fn brought_by(command: &Command) -> Vec<(QueueKey, u64)> {
         Command::CreateUnique(create)
         | Command::CreateTied(create)
         | Command::CreateTasks(create) => {
-            let tasks = create.tasks.iter().filter(|(task, _)| is_at_once(task));
+            let tasks = create.tasks.iter().filter(|new| is_at_once(&new.task));
             of(&create.namespace, &create.queue, tasks.count())
         }
         Command::Write(write) => {

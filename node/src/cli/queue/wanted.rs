@@ -84,7 +84,7 @@ pub fn check(request: impl Call) -> anyhow::Result<()> {
     let arrival = Arrival {
         now_ms: now_ms(),
         level: FEATURE_LEVEL,
-        carried: &[],
+        sent: &[],
     };
     let checked = request.ask(arrival).map(drop);
     checked.map_err(|problem| anyhow!(problem.detail))

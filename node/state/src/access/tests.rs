@@ -232,7 +232,7 @@ fn a_child_needs_the_right_on_the_queue_of_its_parent() {
             parent: Some(id(parent)),
             ..Tie::default()
         };
-        (task(child), (None, tie).into())
+        (task(child), (None, tie).into()).into()
     };
     let create = CreateTasks {
         namespace: name("ns"),
@@ -260,8 +260,8 @@ impl World {
             namespace: name("ns"),
             queue,
             tasks: vec![
-                (task(parent), Extras::default()),
-                (task(first), (None, tie).into()),
+                (task(parent), Extras::default()).into(),
+                (task(first), (None, tie).into()).into(),
             ],
         };
         let made = self.one(Command::CreateTied(create));

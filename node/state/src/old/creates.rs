@@ -6,7 +6,7 @@ use std::marker::PhantomData;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::command::{Command, CreateTasks, Extras, NewTask, Tie, Unique};
+use crate::command::{Command, CreateTasks, Creation, Extras, NewTask, Tie, Unique};
 use crate::id::Name;
 use crate::record::effects::{CreateTask, Effect};
 use crate::schedule::command::Tick;
@@ -47,9 +47,19 @@ impl From<(Option<Unique>, Tie)> for Extras {
     }
 }
 
+impl From<(NewTask, Extras)> for Creation {
+    fn from((task, extras): (NewTask, Extras)) -> Creation {
+        Creation {
+            task,
+            extras,
+            message: None,
+        }
+    }
+}
+
 impl From<Create> for CreateTasks {
     fn from(create: Create) -> CreateTasks {
-        create.with(|task| (task, Extras::default()))
+        create.with(|task| (task, Extras::default()).into())
     }
 }
 
@@ -59,13 +69,13 @@ pub struct Tasks<T>(PhantomData<T>);
 impl<T: Said> Tasks<T> {
     pub fn serialize<S: Serializer>(create: &CreateTasks, to: S) -> Result<S::Ok, S::Error> {
         let tasks = create.tasks.iter();
-        let tasks: Vec<_> = tasks.map(|(task, extras)| (task, T::of(extras))).collect();
+        let tasks: Vec<_> = tasks.map(|new| (&new.task, T::of(&new.extras))).collect();
         (&create.namespace, &create.queue, tasks).serialize(to)
     }
 
     pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<CreateTasks, D::Error> {
         let create = CreateTasks::<(NewTask, T)>::deserialize(from)?;
-        Ok(create.with(|(task, said)| (task, said.into())))
+        Ok(create.with(|(task, said)| (task, said.into()).into()))
     }
 }
 
@@ -74,15 +84,14 @@ pub struct Task<T>(PhantomData<T>);
 
 impl<T: Said> Task<T> {
     pub fn serialize<S: Serializer>(create: &CreateTask, to: S) -> Result<S::Ok, S::Error> {
-        (&create.queue, &create.task, T::of(&create.extras)).serialize(to)
+        (&create.queue, &create.new.task, T::of(&create.new.extras)).serialize(to)
     }
 
     pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<CreateTask, D::Error> {
         let (queue, task, said) = <(Name, NewTask, T)>::deserialize(from)?;
         Ok(CreateTask {
             queue,
-            task,
-            extras: said.into(),
+            new: (task, said.into()).into(),
         })
     }
 }
@@ -117,12 +126,12 @@ pub mod ticks {
 impl CreateTasks {
     /// The command for a store of this feature level.
     pub fn at_level(self, level: u32) -> Command {
-        let has = |test: fn(&Extras) -> bool| self.tasks.iter().any(|(_, extras)| test(extras));
+        let has = |test: fn(&Extras) -> bool| self.tasks.iter().any(|new| test(&new.extras));
         match level {
             5.. => Command::CreateTasks(self),
             _ if has(|extras| extras.tie != Tie::default()) => Command::CreateTied(self),
             _ if has(|extras| extras.unique.is_some()) => Command::CreateUnique(self),
-            _ => Command::Create(self.with(|(task, _)| task)),
+            _ => Command::Create(self.with(|new| new.task)),
         }
     }
 }
@@ -132,7 +141,7 @@ impl CreateTask {
     pub fn at_level(self, level: u32) -> Effect {
         match level {
             5.. => Effect::CreateTask(self),
-            _ if self.extras.tie != Tie::default() => Effect::CreateTied(self),
+            _ if self.new.extras.tie != Tie::default() => Effect::CreateTied(self),
             _ => Effect::Create(self),
         }
     }

@@ -49,6 +49,6 @@ impl Change {
             return Vec::new();
         };
         let tasks = ticks.into_iter().flat_map(|tick| tick.create.tasks);
-        tasks.map(|(task, _)| task).collect()
+        tasks.map(|new| new.task).collect()
     }
 }

@@ -8,7 +8,9 @@ use std::iter;
 
 use bytes::Bytes;
 use prost::encoding::{DecodeContext, decode_key, key_len, skip_field};
+use prost::{DecodeError, Message};
 use serde::{Deserialize, Serialize};
+use taskstore_api::v1;
 
 /// The lowest number of a carried field.
 pub const FIRST: u32 = 100;
@@ -32,6 +34,16 @@ impl Carried {
     pub fn bytes(&self) -> &[u8] {
         &self.0
     }
+}
+
+/// Decodes a `NewTask` without its carried fields. A later version may give one of those a type that its bytes do not
+/// fit, and still has to read the log. The payload is a copy, so that it does not keep the message in memory.
+pub fn decode_rest(task: &[u8]) -> Result<v1::NewTask, DecodeError> {
+    let mut rest = v1::NewTask::default();
+    for (_, field) in fields(task).filter(|(number, _)| *number < FIRST) {
+        rest.merge(field)?;
+    }
+    Ok(rest)
 }
 
 /// Returns each field of an encoded message: its number, and all its bytes from its key on. A malformed message ends early.

@@ -9,7 +9,9 @@ use super::tie::{Together, check_may_wait};
 use super::unique::KeyRow;
 use crate::access::Caller;
 use crate::clocks::WallTime;
-use crate::command::{CreateTasks, Created, Extras, Limit, NewTask, Rejection, TaskState};
+use crate::command::{
+    CreateTasks, Created, Creation, Extras, Limit, NewTask, Rejection, TaskState,
+};
 use crate::id::{Name, TaskId};
 use crate::numbers::{QueueId, Seq};
 use crate::{PayloadEffect, State};
@@ -211,7 +213,8 @@ impl State {
         create: CreateTasks,
         takes_any: bool,
     ) -> Vec<Result<Created, Rejection>> {
-        let created = create.tasks.into_iter().map(|(task, extras)| {
+        let created = create.tasks.into_iter().map(|new| {
+            let Creation { task, extras, .. } = new;
             self.check_parent(by, &create.namespace, extras.tie.parent.as_ref())?;
             let create = CreateTask {
                 namespace: &create.namespace,

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
+use bytes::Bytes;
+use prost::Message;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use taskstore_api::v1;
 
-use super::carried::Carried;
+use super::carried::{self, Carried};
 use super::failure;
 use super::row::TaskRow;
 use super::settle::SettlePlan;
@@ -18,8 +20,8 @@ use limits::{DETAILS_BYTES_BESIDE, LABEL_BYTES_BESIDE};
 /// The end of an attempt that may take any time.
 const NO_LIMIT: LeaseTime = LeaseTime(u64::MAX);
 
-/// Persisted as postcard, so a new field that decides takes a new feature level.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Persisted as a `v1::NewTask` with only these fields. So a new field changes no row or hash of a task without it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Details {
     labels: Box<[Box<str>]>,
     /// 0: no limit.
@@ -52,13 +54,21 @@ impl Details {
         (details != Details::default()).then(|| Box::new(details))
     }
 
-    /// Whether the task would behave otherwise without these details.
-    pub fn decides(&self) -> bool {
-        let carried_alone = Details {
-            carried: self.carried.clone(),
-            ..Details::default()
+    /// Returns the fields that decide, encoded. Without any, the task behaves like one without details.
+    pub fn deciding(&self) -> Vec<u8> {
+        let Details {
+            labels,
+            run_ms_max,
+            start_by_ms,
+            carried: _,
+        } = self;
+        let message = v1::NewTask {
+            labels: labels.iter().map(|label| label.to_string()).collect(),
+            run_ms_max: *run_ms_max,
+            start_by_ms: start_by_ms.0,
+            ..v1::NewTask::default()
         };
-        *self != carried_alone
+        message.encode_to_vec()
     }
 
     /// The bytes of labels and carried fields, as limits count them.
@@ -66,6 +76,20 @@ impl Details {
         let labels = self.labels.iter();
         let labels: usize = labels.map(|label| label.len() + LABEL_BYTES_BESIDE).sum();
         labels + self.carried.bytes().len()
+    }
+}
+
+impl Serialize for Details {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_bytes(&[&self.deciding(), self.carried.bytes()].concat())
+    }
+}
+
+impl<'de> Deserialize<'de> for Details {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Details, D::Error> {
+        let message = Bytes::deserialize(from)?;
+        let task = carried::decode_rest(&message).map_err(de::Error::custom)?;
+        Ok(*Details::of(&task, Carried::of(&message)).unwrap_or_default())
     }
 }
 

@@ -3,19 +3,16 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use prost::Message;
 use taskstore_api::v1;
 
 use crate::command::{
-    Act, Action, Claim, Claimed, Command, Create, CreateTasks, Created, Entry, Extend, Lease,
-    NewTask, Outcome, Rejection, Settle, SettleAction, Settled, Target, Unique,
+    Act, Action, Claim, Claimed, Command, Create, CreateTasks, Created, Creation, Entry, Extend,
+    Lease, NewTask, Outcome, Rejection, Settle, SettleAction, Settled, Target, Unique,
 };
 use crate::id::{Name, TaskId, Token};
 use crate::load::Loader;
 use crate::numbers::Seq;
 use crate::old::answers::TaskView;
-use crate::task::carried::Carried;
-use crate::task::details::Details;
 use crate::task::settle::BackOff;
 use crate::{At, Bounds, PayloadEffect, State};
 
@@ -45,8 +42,19 @@ pub fn task(text: &str) -> NewTask {
     }
 }
 
-pub fn details_of(task: &v1::NewTask) -> Option<Box<Details>> {
-    Details::of(task, Carried::of(&task.encode_to_vec()))
+/// The task that `task` returns, as a message with these further fields.
+pub fn creation(text: &str, fields: v1::NewTask) -> Creation {
+    let task = task(text);
+    Creation::new(v1::NewTask {
+        id: text.into(),
+        kind: task.kind,
+        content_type: task.content_type,
+        priority: task.priority.into(),
+        lease_ms: task.lease_ms,
+        attempts_max: task.attempts_max,
+        payload: task.payload,
+        ..fields
+    })
 }
 
 pub fn claim_of(queues: &[&str], claim_id: &str, tasks_max: u32) -> Claim {
@@ -194,7 +202,7 @@ impl World {
         let create = CreateTasks {
             namespace: name("ns"),
             queue: name("q"),
-            tasks: vec![(task(text), Some(unique).into())],
+            tasks: vec![(task(text), Some(unique).into()).into()],
         };
         match self.one(Command::CreateUnique(create)) {
             Outcome::Created(mut results) => results.remove(0),

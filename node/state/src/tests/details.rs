@@ -4,7 +4,7 @@ use prost::Message;
 use taskstore_api::v1;
 
 use super::*;
-use crate::command::{Extras, Filter, Selection, SetRules, TaskState};
+use crate::command::{Creation, Filter, Selection, SetRules, TaskState};
 use crate::encoded::Encoded;
 
 fn world() -> World {
@@ -13,18 +13,14 @@ fn world() -> World {
 
 /// Creates a task with details, in a group if one is named.
 fn create(world: &mut World, text: &str, details: v1::NewTask, group: &str) {
-    let extras = Extras {
-        details: details_of(&details),
-        tie: Tie {
-            group: group.into(),
-            parent: None,
-        },
-        unique: None,
+    let fields = v1::NewTask {
+        group: group.into(),
+        ..details
     };
     let create = CreateTasks {
         namespace: name("ns"),
         queue: name("q"),
-        tasks: vec![(task(text), extras)],
+        tasks: vec![creation(text, fields)],
     };
     let outcome = world.one(Command::CreateTasks(create));
     assert!(
@@ -41,6 +37,27 @@ fn claimed(world: &mut World, claim_id: &str) -> Vec<String> {
         .iter()
         .map(|claimed| claimed.task.id.to_string())
         .collect()
+}
+
+/// A member that did not know the field has taken the task, and this version reads the log.
+#[test]
+fn a_carried_field_that_does_not_fit_its_type_is_read_from_log_and_rows() {
+    let mut no_text = Vec::new();
+    prost::encoding::uint64::encode(100, &7, &mut no_text);
+    let task = v1::NewTask {
+        id: "t".into(),
+        ..Default::default()
+    };
+    let message = [task.encode_to_vec(), no_text.clone()].concat();
+    let create = Command::CreateTasks(CreateTasks {
+        namespace: name("ns"),
+        queue: name("q"),
+        tasks: vec![Creation::of_message(task, message.into())],
+    });
+    let mut world = world();
+    world.one(postcard::from_bytes(&create.encode()).unwrap());
+    let shown = reload(&world.state).get(&name("ns"), &id("t")).unwrap();
+    assert_eq!(shown.carried.bytes(), no_text);
 }
 
 #[test]

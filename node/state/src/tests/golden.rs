@@ -352,8 +352,8 @@ fn level_2(golden: &mut Golden, first: Meta) {
         namespace: name("ns"),
         queue: name("q"),
         tasks: vec![
-            (new_task(), Some(unique).into()),
-            (new_task(), Extras::default()),
+            (new_task(), Some(unique).into()).into(),
+            (new_task(), Extras::default()).into(),
         ],
     };
     golden.line("2/command/create-unique", Command::CreateUnique(create));
@@ -434,7 +434,7 @@ fn level_3(golden: &mut Golden) {
     let create = CreateTasks {
         namespace: namespace.clone(),
         queue: queue.clone(),
-        tasks: vec![(new_task(), (None, tie.clone()).into())],
+        tasks: vec![(new_task(), (None, tie.clone()).into()).into()],
     };
     golden.line("3/command/create-tied", Command::CreateTied(create));
     let set = |change| {
@@ -451,8 +451,7 @@ fn level_3(golden: &mut Golden) {
     golden.line("3/command/pause", set(RulesChange::Paused(true)));
     let effect = Effect::CreateTied(CreateTask {
         queue: queue.clone(),
-        task: new_task(),
-        extras: (None, tie).into(),
+        new: (new_task(), (None, tie).into()).into(),
     });
     golden.line("3/effect/create-tied", effect);
     let queue = v1::Queue {
@@ -561,19 +560,21 @@ fn level_5(golden: &mut Golden) {
         ..Meta::default()
     };
     golden.line("5/meta", meta);
-    let details = details_of(&v1::NewTask {
+    let fields = v1::NewTask {
         labels: vec!["l".into()],
         run_ms_max: 300,
         start_by_ms: 7,
         traceparent: "t".into(),
         ..v1::NewTask::default()
-    });
-    let extras = Extras {
-        unique: None,
-        tie: Tie::default(),
-        details: details.clone(),
     };
-    let tasks = vec![(new_task(), Extras::default()), (new_task(), extras)];
+    let new = creation("t2", fields);
+    let details = new.extras.details.clone();
+    let effect = CreateTask {
+        queue: name("q"),
+        new: new.clone(),
+    };
+    golden.line("5/effect/create-task", Effect::CreateTask(effect));
+    let tasks = vec![creation("t1", v1::NewTask::default()), new];
     let create = CreateTasks {
         namespace: name("ns"),
         queue: name("q"),

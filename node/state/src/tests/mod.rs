@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::command::{
     Act, Action, Claim, Claimed, Command, Create, CreateTasks, Created, Entry, Extend, Lease,
-    NewTask, Outcome, Rejection, RulesChange, Settle, SettleAction, Target, Tie, Unique,
+    NewTask, Outcome, Rejection, RulesChange, Settle, SettleAction, Target, Unique,
 };
 use super::id::{Name, TaskId, Token};
 use super::{At, Bounds, State};

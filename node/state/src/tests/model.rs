@@ -215,8 +215,8 @@ impl Model {
             Command::Extend(extend) => format!("{:?}", self.extend(at, extend)),
             Command::CreateUnique(create) => {
                 let tasks = create.tasks.iter();
-                let answers = tasks.map(|(new, extras)| {
-                    self.create_one(&create.queue, new, extras.unique.as_ref())
+                let answers = tasks.map(|new| {
+                    self.create_one(&create.queue, &new.task, new.extras.unique.as_ref())
                 });
                 format!("{:?}", answers.collect::<Vec<_>>())
             }

@@ -168,7 +168,7 @@ fn command(play: &Play, index: u64, wall: u64) -> Command {
             Command::CreateUnique(CreateTasks {
                 namespace: name("ns"),
                 queue: name("q"),
-                tasks: vec![(task(&format!("t{n}")), Some(unique).into())],
+                tasks: vec![(task(&format!("t{n}")), Some(unique).into()).into()],
             })
         }
         Play::Act { id: n, how } => Command::Act(Act {

@@ -285,8 +285,8 @@ fn tasks_that_go_on_in_one_write_keep_to_the_limits_together() {
             namespace: name("ns"),
             queue: name("q"),
             tasks: vec![
-                (task("t1"), (None, tie.clone()).into()),
-                (task("t2"), (None, tie.clone()).into()),
+                (task("t1"), (None, tie.clone()).into()).into(),
+                (task("t2"), (None, tie.clone()).into()).into(),
             ],
         }));
         let extends = ["t1", "t2"].map(|text| {

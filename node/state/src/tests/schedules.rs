@@ -54,7 +54,7 @@ fn tick(row: &ScheduleRow, next_ms: u64) -> Tick {
         create: CreateTasks {
             namespace: name("ns"),
             queue: name("q"),
-            tasks: vec![(task, Extras::default())],
+            tasks: vec![(task, Extras::default()).into()],
         },
     }
 }
@@ -173,7 +173,7 @@ fn a_tick_whose_id_or_unique_key_another_task_has_is_only_noted() {
     };
     world.create_unique("u", unique.clone()).expect("created");
     let mut second = tick(&row, first_ms + 2 * HOUR);
-    second.create.tasks[0].1 = Some(unique).into();
+    second.create.tasks[0].extras = Some(unique).into();
     world.ticks(&[second]);
     let row = world.row("s");
     assert_eq!((row.next_ms.0, row.last_ms.0), (first_ms + 2 * HOUR, 0));
@@ -299,7 +299,7 @@ fn encodings_of_schedules_are_the_bytes_that_were_agreed_on() {
     golden.line("set", Change::Set(set));
     golden.line("delete", delete);
     let mut tick = tick(&row, 6);
-    tick.create.tasks[0].0.payload_hash = [7; 16];
+    tick.create.tasks[0].task.payload_hash = [7; 16];
     golden.line("tick", Change::Tick(vec![tick]));
     golden.line("row", row);
     golden.check(include_str!("schedules.txt"));
@@ -321,7 +321,7 @@ fn the_tick_after_a_failure_brings_a_run() {
         };
         let unique_tick = |row: &ScheduleRow| {
             let mut tick = tick(row, row.next_ms.0 + HOUR);
-            tick.create.tasks[0].1 = Some(unique.clone()).into();
+            tick.create.tasks[0].extras = Some(unique.clone()).into();
             tick
         };
         world.ticks(&[unique_tick(&row)]);

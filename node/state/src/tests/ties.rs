@@ -19,7 +19,7 @@ impl World {
                 group: (*group).into(),
                 parent: (!parent.is_empty()).then(|| id(parent)),
             };
-            (task(text), (None, tie).into())
+            (task(text), (None, tie).into()).into()
         });
         let create = CreateTasks {
             namespace: name("ns"),
@@ -273,15 +273,14 @@ fn a_parent_that_its_own_child_replaces_stays_cancelled() {
         })
     };
     let first = vec![
-        (task("parent"), Some(unique.clone()).into()),
-        (task("first"), (None, of("parent")).into()),
+        (task("parent"), Some(unique.clone()).into()).into(),
+        (task("first"), (None, of("parent")).into()).into(),
     ];
     world.one(create(first));
     assert_eq!(world.state_of("parent"), TaskState::Pending);
-    world.one(create(vec![(
-        task("second"),
-        (Some(unique), of("parent")).into(),
-    )]));
+    world.one(create(vec![
+        (task("second"), (Some(unique), of("parent")).into()).into(),
+    ]));
     world.check();
     assert_eq!(world.state_of("parent"), TaskState::Cancelled);
     assert_eq!(world.next("c1", 9), "first second");

@@ -5,29 +5,28 @@ use serde::{Deserialize, Serialize};
 
 use super::before::{Before, Miss};
 use super::{EffectRule, Step, Subject};
-use crate::command::{Created, Extras, NewTask, Rejection};
+use crate::command::{Created, Creation, Rejection};
 use crate::id::Name;
 use crate::task::create::{self, CreatePlan};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct CreateTask {
     pub queue: Name,
-    pub task: NewTask,
-    pub extras: Extras,
+    pub new: Creation,
 }
 
 impl EffectRule for CreateTask {
     fn subject(&self) -> Subject<'_> {
         Subject::NewTask {
             queue: &self.queue,
-            task: &self.task,
-            unique: self.extras.unique.as_ref(),
-            parent: self.extras.tie.parent.as_ref(),
+            task: &self.new.task,
+            unique: self.new.extras.unique.as_ref(),
+            parent: self.new.extras.tie.parent.as_ref(),
         }
     }
 
     fn bytes(&self) -> usize {
-        self.task.payload.len() + self.extras.bytes()
+        self.new.bytes()
     }
 
     fn brings_data(&self) -> bool {
@@ -38,14 +37,14 @@ impl EffectRule for CreateTask {
         let create = create::CreateTask {
             namespace: before.namespace,
             queue: &self.queue,
-            task: self.task.clone(),
-            extras: self.extras.clone(),
+            task: self.new.task.clone(),
+            extras: self.new.extras.clone(),
             takes_any: false,
             together: &before.together,
         };
         let knows_other = before.state.feature_level() >= 5;
         match create.check(before.state) {
-            Ok(CreatePlan::Stands(other)) if other.id != self.task.id && knows_other => {
+            Ok(CreatePlan::Stands(other)) if other.id != self.new.task.id && knows_other => {
                 Ok(Step::Nothing)
             }
             Ok(CreatePlan::Stands(Created { id, .. })) | Err(Rejection::GivenUp { id, .. }) => {

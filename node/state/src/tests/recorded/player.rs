@@ -5,14 +5,17 @@ use prost::Message;
 use taskstore_api::v1;
 
 use super::*;
-use crate::command::{Extras, ReserveMembers, RulesChange, Selection, SetRules, Tie};
+use crate::access::guard::Called;
+use crate::access::pattern::Pattern;
+use crate::access::row::AccessRow;
+use crate::access::{Access, Caller, Right, Rule};
+use crate::command::{Creation, ReserveMembers, RulesChange, Selection, SetRules, Tie};
 use crate::encoded::Encoded;
 use crate::record::command::{Condition, Effect, Held, Write};
 use crate::record::effects::{
     Acquire, Add, CreateTask, Delete, ExtendLease, Put, Release, SettleTask,
 };
 use crate::schedule::command::{Change, Set, Tick};
-use crate::task::details::Details;
 use crate::testing::records::key;
 
 pub struct Player {
@@ -51,7 +54,33 @@ impl Player {
             _ => {}
         }
         let count = 1 + self.below(4);
-        (0..count).map(|_| self.command(world)).collect()
+        (0..count).map(|_| self.called(world)).collect()
+    }
+
+    /// From level 5 on, some commands have a caller, who may have few rights.
+    fn called(&mut self, world: &World) -> Command {
+        let command = self.command(world);
+        if world.state.feature_level() < 5 || self.below(6) > 0 {
+            return command;
+        }
+        Command::Called(Called {
+            by: Caller::Token(self.one_of(&["web", "other"]).into()),
+            command: Box::new(command),
+        })
+    }
+
+    fn access(&mut self) -> Box<AccessRow> {
+        let rules = self.some(3, |player| Rule {
+            to: vec![Caller::Token("web".into())],
+            may: player.some(4, |player| player.one_of(&Right::ALL)),
+            queues: Pattern::parse(player.one_of(&["p", "*"])).map(|pattern| vec![pattern]),
+            keys: Pattern::parse(player.one_of(&["1*", "*"])).map(|pattern| vec![pattern]),
+            namespaces: player.some(2, Player::namespace),
+        });
+        Box::new(AccessRow {
+            access: Access { rules },
+            ..AccessRow::default()
+        })
     }
 
     /// Takes note of the leases that a claim has given.
@@ -77,7 +106,7 @@ impl Player {
             ..2 => 40,
             2 => 80,
             3..5 => 100,
-            5.. => 120,
+            5.. => 121,
         };
         match self.below(kinds) {
             0..2 => Command::Tick,
@@ -101,14 +130,16 @@ impl Player {
             46..50 => Command::CreateUnique(CreateTasks {
                 namespace: self.namespace(),
                 queue: self.queue(),
-                tasks: self.some(2, |player| (player.task(world), player.unique().into())),
+                tasks: self.some(2, |player| {
+                    (player.task(world), player.unique().into()).into()
+                }),
             }),
             50..80 => self.write(world),
             80..88 => Command::CreateTied(CreateTasks {
                 namespace: self.namespace(),
                 queue: self.queue(),
                 tasks: self.some(3, |player| {
-                    (player.task(world), (player.unique(), player.tie()).into())
+                    (player.task(world), (player.unique(), player.tie()).into()).into()
                 }),
             }),
             88..93 => Command::SetRules(SetRules {
@@ -126,15 +157,9 @@ impl Player {
             100..114 => Command::CreateTasks(CreateTasks {
                 namespace: self.namespace(),
                 queue: self.queue(),
-                tasks: self.some(3, |player| {
-                    let extras = Extras {
-                        unique: player.unique(),
-                        tie: player.tie(),
-                        details: player.details(world),
-                    };
-                    (player.task(world), extras)
-                }),
+                tasks: self.some(3, |player| Creation::new(player.message(world))),
             }),
+            114 => Command::SetAccess(Some(self.access()).filter(|_| self.coin())),
             _ => {
                 let extend = Extend {
                     lease: self.lease(),
@@ -145,18 +170,35 @@ impl Player {
         }
     }
 
-    fn details(&mut self, world: &World) -> Option<Box<Details>> {
+    fn message(&mut self, world: &World) -> v1::NewTask {
         let now_ms = world.wall_time_ms;
-        details_of(&v1::NewTask {
-            labels: match self.below(3) {
-                0 => vec![format!("l{}", self.below(4))],
-                _ => Vec::new(),
-            },
+        let (task, unique, tie) = (self.task(world), self.unique(), self.tie());
+        v1::NewTask {
+            id: task.id.to_string(),
+            kind: task.kind,
+            payload: task.payload,
+            priority: task.priority.into(),
+            not_before_ms: task.not_before_ms,
+            lease_ms: self.one_of(&[0, task.lease_ms, task.lease_ms]),
+            attempts_max: task.attempts_max,
+            unique_running: unique.as_ref().is_some_and(|unique| unique.running),
+            replace: unique.as_ref().is_some_and(|unique| unique.replace),
+            unique_key: unique.map(|unique| unique.key).unwrap_or_default(),
+            group: tie.group.to_string(),
+            parent: tie.parent.map(|id| id.to_string()).unwrap_or_default(),
+            labels: self.labels(),
             run_ms_max: self.one_of(&[0, 0, 2_000]),
             start_by_ms: self.one_of(&[0, 0, now_ms + 3_000]),
             traceparent: self.one_of(&["", "00-1-2-01"]).into(),
             ..Default::default()
-        })
+        }
+    }
+
+    fn labels(&mut self) -> Vec<String> {
+        match self.below(3) {
+            0 => vec![format!("l{}", self.below(4))],
+            _ => Vec::new(),
+        }
     }
 
     fn some<T>(&mut self, max: usize, mut make: impl FnMut(&mut Player) -> T) -> Vec<T> {
@@ -293,13 +335,19 @@ impl Player {
         let target = match self.below(6) {
             0 => Target::Filter(Filter {
                 queue: self.queue(),
-                selection: Selection::of_states(self.some(2, |player| {
-                    player.one_of(&[
-                        TaskState::Discarded,
-                        TaskState::Cancelled,
-                        TaskState::Available,
-                    ])
-                })),
+                selection: Selection {
+                    states: self.some(2, |player| {
+                        player.one_of(&[
+                            TaskState::Discarded,
+                            TaskState::Cancelled,
+                            TaskState::Available,
+                        ])
+                    }),
+                    labels: match world.state.feature_level() {
+                        ..5 => Vec::new(),
+                        5.. => self.labels(),
+                    },
+                },
                 kind: self.one_of(&["", "k"]).into(),
                 finished_from_ms: self.one_of(&[0, world.wall_time_ms - 20_000]),
                 finished_before_ms: 0,
@@ -350,24 +398,29 @@ impl Player {
                 })
             }
             _ => {
+                let is_first_level = world.state.feature_level() < 5;
                 let due = world.state.due_schedules(now_ms, 3, 1_000).into_iter();
-                let ticks = due.map(|(namespace, row)| Tick {
-                    name: row.name.clone(),
-                    revision: row.revision - u64::from(self.below(10) == 0),
-                    next_ms: now_ms + 2_000,
-                    create: CreateTasks {
-                        namespace,
-                        queue: self.queue(),
-                        tasks: vec![(
-                            NewTask {
-                                id: row.task_id(row.next_ms),
-                                ..self.task(world)
-                            },
-                            self.unique().into(),
-                        )],
-                    },
+                let ticks = due.map(|(namespace, row)| {
+                    let mut message = self.message(world);
+                    message.id = row.task_id(row.next_ms).to_string();
+                    message.parent.clear();
+                    let mut new = Creation::new(message);
+                    new.extras.details.take_if(|_| is_first_level);
+                    Tick {
+                        name: row.name.clone(),
+                        revision: row.revision - u64::from(self.below(10) == 0),
+                        next_ms: now_ms + 2_000,
+                        create: CreateTasks {
+                            namespace,
+                            queue: self.queue(),
+                            tasks: vec![new],
+                        },
+                    }
                 });
-                Change::Tick(ticks.collect())
+                match is_first_level {
+                    true => Change::Tick(ticks.collect()),
+                    false => Change::TickAll(ticks.collect()),
+                }
             }
         }
     }
@@ -426,10 +479,10 @@ impl Player {
     fn effect(&mut self, world: &World, namespace: &Name) -> Effect {
         let (key, _, token) = self.key(world, namespace);
         let ttl_ms = self.one_of(&[0, 0, 4_000]);
-        let kinds = if world.state.feature_level() < 3 {
-            17
-        } else {
-            20
+        let kinds = match world.state.feature_level() {
+            ..3 => 17,
+            3..5 => 20,
+            5.. => 23,
         };
         match self.below(kinds) {
             0..4 => Effect::Put(Put {
@@ -464,13 +517,15 @@ impl Player {
             }
             16 => Effect::Create(CreateTask {
                 queue: self.queue(),
-                task: self.task(world),
-                extras: self.unique().into(),
+                new: (self.task(world), self.unique().into()).into(),
+            }),
+            20.. => Effect::CreateTask(CreateTask {
+                queue: self.queue(),
+                new: Creation::new(self.message(world)),
             }),
             _ => Effect::CreateTied(CreateTask {
                 queue: self.queue(),
-                task: self.task(world),
-                extras: (self.unique(), self.tie()).into(),
+                new: (self.task(world), (self.unique(), self.tie()).into()).into(),
             }),
         }
     }

@@ -25,8 +25,7 @@ fn a_full_store_refuses_new_records_and_takes_all_else() {
     ]);
     let create = Effect::Create(CreateTask {
         queue: name("q"),
-        task: task("t"),
-        extras: Extras::default(),
+        new: (task("t"), Extras::default()).into(),
     });
     for effect in [put("b", ""), add("b", 1), acquire("b", "me", true)] {
         let answer = world.write(vec![], vec![create.clone(), effect]);
@@ -78,8 +77,7 @@ fn the_tasks_of_a_write_must_fit_in_together() {
     let create = |queue: &str, text: &str| {
         Effect::Create(CreateTask {
             queue: name(queue),
-            task: task(text),
-            extras: Extras::default(),
+            new: (task(text), Extras::default()).into(),
         })
     };
     let three = vec![create("q", "a"), create("q", "b"), create("q", "c")];

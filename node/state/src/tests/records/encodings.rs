@@ -58,11 +58,14 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
             "create",
             Effect::Create(CreateTask {
                 queue: name("q"),
-                task: NewTask {
-                    payload_hash: [7; 16],
-                    ..task("t1")
-                },
-                extras: Extras::default(),
+                new: (
+                    NewTask {
+                        payload_hash: [7; 16],
+                        ..task("t1")
+                    },
+                    Extras::default(),
+                )
+                    .into(),
             }),
         ),
         (

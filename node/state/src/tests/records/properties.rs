@@ -95,11 +95,14 @@ fn command(world: &World, play: &Play, place: usize, last: &mut Write) -> Comman
         }),
         9 | 10 => Effect::Create(CreateTask {
             queue: name("q"),
-            task: NewTask {
-                lease_ms: TASK_LEASE_MS,
-                ..super::super::task(task(*at))
-            },
-            extras: Extras::default(),
+            new: (
+                NewTask {
+                    lease_ms: TASK_LEASE_MS,
+                    ..super::super::task(task(*at))
+                },
+                Extras::default(),
+            )
+                .into(),
         }),
         11 | 12 => {
             let (id, token) = of_task(*at, 0);

@@ -96,8 +96,7 @@ fn no_two_effects_name_the_same_record_or_task() {
     let create = |queue: &str| {
         Effect::Create(CreateTask {
             queue: name(queue),
-            task: task("t"),
-            extras: Extras::default(),
+            new: (task("t"), Extras::default()).into(),
         })
     };
     let twice = [
@@ -231,8 +230,7 @@ fn records_and_tasks_change_together_or_not_at_all() {
     let create = |text: &str| {
         Effect::Create(CreateTask {
             queue: name("q"),
-            task: task(text),
-            extras: Extras::default(),
+            new: (task(text), Extras::default()).into(),
         })
     };
     world.done(vec![put("cursor", "1"), create("a"), create("b")]);
@@ -291,13 +289,16 @@ fn a_write_passes_a_unique_key_on_from_the_task_that_it_finishes() {
     let create = |text: &str| {
         Effect::Create(CreateTask {
             queue: name("q"),
-            task: task(text),
-            extras: Some(Unique {
-                key: "nightly".into(),
-                running: true,
-                replace: false,
-            })
-            .into(),
+            new: (
+                task(text),
+                Some(Unique {
+                    key: "nightly".into(),
+                    running: true,
+                    replace: false,
+                })
+                .into(),
+            )
+                .into(),
         })
     };
     let twice = world.write(vec![], vec![create("a"), create("b")]);
@@ -335,13 +336,16 @@ fn late_worker() -> (World, Token) {
 fn create_unique(text: &str, running: bool) -> Effect {
     Effect::Create(CreateTask {
         queue: name("q"),
-        task: task(text),
-        extras: Some(Unique {
-            key: "k".into(),
-            running,
-            replace: true,
-        })
-        .into(),
+        new: (
+            task(text),
+            Some(Unique {
+                key: "k".into(),
+                running,
+                replace: true,
+            })
+            .into(),
+        )
+            .into(),
     })
 }
 
@@ -416,13 +420,16 @@ fn a_write_goes_on_if_another_task_has_the_unique_key() {
     let index = |text: &str| {
         Effect::Create(CreateTask {
             queue: name("q"),
-            task: task(text),
-            extras: Some(Unique {
-                key: "index".into(),
-                running: false,
-                replace: false,
-            })
-            .into(),
+            new: (
+                task(text),
+                Some(Unique {
+                    key: "index".into(),
+                    running: false,
+                    replace: false,
+                })
+                .into(),
+            )
+                .into(),
         })
     };
     world.done(vec![put("page", "1"), index("t1")]);
@@ -440,8 +447,7 @@ fn a_write_goes_on_if_another_task_has_the_unique_key() {
     };
     let child = Effect::CreateTied(CreateTask {
         queue: name("q"),
-        task: task("child"),
-        extras: (None, tie).into(),
+        new: (task("child"), (None, tie).into()).into(),
     });
     let refused = world.write(vec![], vec![index("t3"), child]);
     let missing = Rejection::TaskNotFound { id: id("t3") };
