@@ -41,11 +41,12 @@ fn bounds() -> Bounds {
     }
 }
 
-const LOGS: [&[u8]; 4] = [
+const LOGS: [&[u8]; FEATURE_LEVEL as usize] = [
     include_bytes!("level-1.log"),
     include_bytes!("level-2.log"),
     include_bytes!("level-3.log"),
     include_bytes!("level-4.log"),
+    include_bytes!("level-5.log"),
 ];
 
 fn half_hash(state: &State) -> u64 {
@@ -68,7 +69,10 @@ fn recorded_entries_lead_to_the_states_that_they_led_to() {
         }
         assert!(commands > 5_000, "{commands} commands at level {level}");
 
-        // Stores of these releases are open. An upgrade must not close them.
+        if level >= 5 {
+            continue;
+        }
+        // Stores below level 5 are open to everybody. An upgrade must not close them.
         let raise = Entry {
             lease_time_ms: 0,
             wall_time_ms: 0,
