@@ -128,23 +128,18 @@ fn whole(
 /// Hashes what a write asks for, by which apply knows its copies. New tasks count with their typed fields alone, in the
 /// form of level 4: a copy may have another trace, another encoder, or come after the store was raised.
 fn body_hash(conditions: &[Condition], effects: &[Effect]) -> [u8; 16] {
-    let mut details = Vec::new();
-    let typed = effects
-        .iter()
-        .enumerate()
-        .map(|(place, effect)| match effect {
-            Effect::CreateTask(create) => {
-                let deciding = create.new.extras.details.as_deref().map(Details::deciding);
-                details.extend(
-                    deciding
-                        .filter(|fields| !fields.is_empty())
-                        .map(|fields| (place, fields)),
-                );
-                Cow::Owned(create.clone().at_level(4))
-            }
-            _ => Cow::Borrowed(effect),
-        });
-    let typed: Vec<_> = typed.collect();
+    let (mut typed, mut details) = (Vec::new(), Vec::new());
+    for (place, effect) in effects.iter().enumerate() {
+        let Effect::CreateTask(create) = effect else {
+            typed.push(Cow::Borrowed(effect));
+            continue;
+        };
+        typed.push(Cow::Owned(create.clone().at_level(4)));
+        let deciding = create.new.extras.details.as_deref().map(Details::deciding);
+        if let Some(fields) = deciding.filter(|fields| !fields.is_empty()) {
+            details.push((place, fields));
+        }
+    }
     let mut hasher = blake3::Hasher::new();
     postcard::to_io(&(conditions, typed), &mut hasher).expect("plain values always encode");
     for of_one in details {
