@@ -110,9 +110,8 @@ fn message(task: &v1::NewTask, sent: Option<&Sent>) -> Bytes {
         }
     };
     let encoded = task.encode_to_vec();
-    let typed = carried::fields(&encoded).filter(|(number, _)| *number < carried::FIRST);
-    let fields = typed.map(|(_, field)| field).chain([carried.bytes()]);
-    fields.flatten().copied().collect()
+    let typed = carried::typed_fields(&encoded).map(|(_, field)| field);
+    typed.chain([carried.bytes()]).flatten().copied().collect()
 }
 
 /// Leaves of a task what the commands of the first levels can say.

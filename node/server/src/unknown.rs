@@ -48,7 +48,7 @@ fn look(
     found: &mut Vec<Sent>,
 ) -> Result<(), Problem> {
     if message.name == v1::NewTask::NAME {
-        for (number, _) in fields(encoded).filter(|(number, _)| *number < carried::FIRST) {
+        for (number, _) in carried::typed_fields(encoded) {
             if !message.fields.iter().any(|known| known.number == number) {
                 let why = format!("has the field number {number}, which needs a newer store");
                 return Err(Problem::field("task", why));

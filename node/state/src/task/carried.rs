@@ -40,10 +40,15 @@ impl Carried {
 /// fit, and still has to read the log. The payload is a copy, so that it does not keep the message in memory.
 pub fn decode_rest(task: &[u8]) -> Result<v1::NewTask, DecodeError> {
     let mut rest = v1::NewTask::default();
-    for (_, field) in fields(task).filter(|(number, _)| *number < FIRST) {
+    for (_, field) in typed_fields(task) {
         rest.merge(field)?;
     }
     Ok(rest)
+}
+
+/// Returns the fields of an encoded `NewTask` that are not carried.
+pub fn typed_fields(task: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
+    fields(task).filter(|(number, _)| *number < FIRST)
 }
 
 /// Returns each field of an encoded message: its number, and all its bytes from its key on. A malformed message ends early.
