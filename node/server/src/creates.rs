@@ -73,7 +73,7 @@ pub fn new_task(at: Fields, mut task: v1::NewTask, arrival: Arrival) -> Checked<
     let mut message = message(&task, arrival.sent.get(at.place()));
     if task.id.is_empty() {
         task.id = mint();
-        // Of two values of a field, protobuf takes the later one.
+        // The new id is appended to the message, since protobuf takes the last value of a field.
         let id = v1::NewTask {
             id: task.id.clone(),
             ..v1::NewTask::default()
@@ -93,7 +93,7 @@ pub fn new_task(at: Fields, mut task: v1::NewTask, arrival: Arrival) -> Checked<
     Ok(new)
 }
 
-/// Returns the message that the log gets of a task: the bytes that its caller has sent. Protobuf lets a caller repeat
+/// Returns a task's message for the log: the bytes that its caller has sent. Protobuf lets a caller repeat
 /// fields without end, or send a task in parts. Such a task is encoded anew, so that the log gets what was checked.
 fn message(task: &v1::NewTask, sent: Option<&Sent>) -> Bytes {
     let carried = match sent {
@@ -114,7 +114,7 @@ fn message(task: &v1::NewTask, sent: Option<&Sent>) -> Bytes {
     typed.chain([carried.bytes()]).flatten().copied().collect()
 }
 
-/// Leaves of a task what the commands of the first levels can say.
+/// Fits a task to a store below level 5, whose commands have no details. Details that decide are refused.
 fn for_first_levels(new: &mut Creation, level: u32) -> Checked<()> {
     if new.task.attempts_max == 0 {
         new.task.attempts_max = level::attempts_default(level);
