@@ -3977,6 +3977,9 @@ pub struct QueueStatsResponse {
     pub cancelled: u64,
     #[prost(uint64, tag = "15")]
     pub pending: u64,
+    /// Total payload size of the unfinished tasks, which the queue's `max_bytes` limits.
+    #[prost(uint64, tag = "16")]
+    pub unfinished_bytes: u64,
 }
 impl ::prost::Name for QueueStatsResponse {
     const NAME: &'static str = "QueueStatsResponse";
@@ -4052,6 +4055,12 @@ pub struct ListedQueue {
     /// Whether the queue has rules of its own.
     #[prost(bool, tag = "6")]
     pub has_rules: bool,
+    /// The queue's length limit, or 0.
+    #[prost(uint64, tag = "7")]
+    pub max_length: u64,
+    /// The queue's size limit, or 0.
+    #[prost(uint64, tag = "8")]
+    pub max_bytes: u64,
 }
 impl ::prost::Name for ListedQueue {
     const NAME: &'static str = "ListedQueue";
@@ -5807,6 +5816,13 @@ pub struct QueueRules {
     /// behind it wait until it is finished. This can change only while the queue has no unfinished tasks.
     #[prost(bool, tag = "11")]
     pub ordered: bool,
+    /// Queue length limit: the maximum number of unfinished tasks, including running ones. A create that would exceed it
+    /// is rejected with QUEUE_FULL.
+    #[prost(uint64, tag = "12")]
+    pub max_length: u64,
+    /// Queue size limit: the maximum total payload size of the unfinished tasks, in bytes.
+    #[prost(uint64, tag = "13")]
+    pub max_bytes: u64,
 }
 impl ::prost::Name for QueueRules {
     const NAME: &'static str = "QueueRules";

@@ -289,6 +289,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "oldest_available_ms", camel_name: "oldestAvailableMs", number: 13, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "How long the task that has been available longest could have been claimed." },
         Field { name: "cancelled", camel_name: "cancelled", number: 14, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "pending", camel_name: "pending", number: 15, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "unfinished_bytes", camel_name: "unfinishedBytes", number: 16, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Total payload size of the unfinished tasks, which the queue's `max_bytes` limits." },
     ] },
     Message { name: "ListQueuesRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Empty means every namespace." },
@@ -308,6 +309,8 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "recent", camel_name: "recent", number: 4, within: None, kind: Kind::Message(45), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Oldest first." },
         Field { name: "paused", camel_name: "paused", number: 5, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "has_rules", camel_name: "hasRules", number: 6, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Whether the queue has rules of its own." },
+        Field { name: "max_length", camel_name: "maxLength", number: 7, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The queue's length limit, or 0." },
+        Field { name: "max_bytes", camel_name: "maxBytes", number: 8, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The queue's size limit, or 0." },
     ] },
     Message { name: "QueueSample", is_choice: false, about: "", fields: &[
         Field { name: "ago_ms", camel_name: "agoMs", number: 1, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Milliseconds before the answer." },
@@ -345,6 +348,8 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "keep_ms", camel_name: "keepMs", number: 9, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[("maximum", 7776000000)], about: "How long completed tasks are kept. The default is a day. A store that is nearly full keeps them for less. At most 90 days." },
         Field { name: "keep_tasks", camel_name: "keepTasks", number: 10, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[("maximum", 1000000)], about: "How many completed tasks are kept for longer than a minute. By default, as many as the bound allows. At most 1,000,000." },
         Field { name: "ordered", camel_name: "ordered", number: 11, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The tasks of a group run one by one, in the order of their creation. One that has failed keeps its place, and those behind it wait until it is finished. This can change only while the queue has no unfinished tasks." },
+        Field { name: "max_length", camel_name: "maxLength", number: 12, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Queue length limit: the maximum number of unfinished tasks, including running ones. A create that would exceed it is rejected with QUEUE_FULL." },
+        Field { name: "max_bytes", camel_name: "maxBytes", number: 13, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Queue size limit: the maximum total payload size of the unfinished tasks, in bytes." },
     ] },
     Message { name: "Queue", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },

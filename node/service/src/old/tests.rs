@@ -107,6 +107,7 @@ fn queues_and_acquired_records_have_their_old_forms_below_level_5() {
             oldest_available_ms: 13,
             cancelled,
             pending,
+            unfinished_bytes: 0,
         })
     };
     let queue = |stats| {

@@ -190,6 +190,9 @@ impl Index {
         }
         way.count(&mut self.kept_bytes, row.kept_bytes());
         let payload_bytes = u64::from(row.payload_bytes);
+        if row.finished_ms().is_none() {
+            way.count(&mut queue.unfinished_bytes, payload_bytes);
+        }
         match &row.past().phase {
             Phase::Available
             | Phase::AvailableAgain { .. }

@@ -56,6 +56,7 @@ pub(crate) struct QueueIndex {
     pub kept_until: Option<(WallTime, Seq)>,
     pub counts: [u64; TaskState::COUNT],
     pub payload_bytes: u64,
+    pub unfinished_bytes: u64,
     /// The kinds and content types of the last creates: most tasks of a queue share a few.
     pub texts: Vec<Arc<Texts>>,
 }
@@ -91,6 +92,7 @@ impl QueueIndex {
             kept_until: None,
             counts: [0; TaskState::COUNT],
             payload_bytes: 0,
+            unfinished_bytes: 0,
             texts: Vec::new(),
         }
     }

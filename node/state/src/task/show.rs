@@ -156,14 +156,17 @@ impl State {
     /// Returns a queue as lists and metrics have it. The service adds its last minutes.
     pub fn listed_queue(&self, id: QueueId, now_ms: u64) -> Option<v1::ListedQueue> {
         let (namespace, queue) = self.queue_names(id)?;
-        let rules = self.tables.rules.get(&id);
+        let row = self.tables.rules.get(&id);
+        let settings = row.map_or_else(v1::QueueRules::default, |row| row.rules.0);
         Some(v1::ListedQueue {
             namespace: namespace.to_string(),
             queue: queue.to_string(),
             stats: self.stats(id, now_ms),
             recent: Vec::new(),
-            paused: rules.is_some_and(|row| row.paused),
-            has_rules: rules.is_some_and(|row| row.rules.0 != v1::QueueRules::default()),
+            paused: row.is_some_and(|row| row.paused),
+            has_rules: settings != v1::QueueRules::default(),
+            max_length: settings.max_length,
+            max_bytes: settings.max_bytes,
         })
     }
 
@@ -186,6 +189,7 @@ impl State {
             abandoned_total: totals.abandoned,
             discarded_total: totals.discarded,
             payload_bytes: queue.payload_bytes,
+            unfinished_bytes: queue.unfinished_bytes,
             oldest_available_ms: queue.oldest_available_ms(&self.tables.tasks, now_ms),
         })
     }

@@ -94,6 +94,11 @@ class QueueRules(TypedDict, total=False):
     """The tasks of a group run one by one, in the order of their creation. One that has failed keeps its
     place, and those behind it wait until it is finished. This can change only while the queue has no
     unfinished tasks."""
+    max_length: int
+    """Queue length limit: the maximum number of unfinished tasks, including running ones. A create that
+    would exceed it is rejected with QUEUE_FULL."""
+    max_bytes: int
+    """Queue size limit: the maximum total payload size of the unfinished tasks, in bytes."""
 
 
 class QueueStats(TypedDict):
@@ -117,6 +122,8 @@ class QueueStats(TypedDict):
     """How long the task that has been available longest could have been claimed."""
     cancelled: int
     pending: int
+    unfinished_bytes: int
+    """Total payload size of the unfinished tasks, which the queue's `max_bytes` limits."""
 
 
 @dataclass(slots=True, kw_only=True)
