@@ -18,7 +18,7 @@ use super::task::index::Index;
 use super::task::rules::{Rules, RulesRow};
 
 /// The highest feature level whose rules this version knows.
-pub const FEATURE_LEVEL: u32 = 5;
+pub const FEATURE_LEVEL: u32 = 6;
 
 /// Where an entry stands in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -137,10 +137,14 @@ impl State {
         self.new_token = at.token();
         self.next(at);
         self.advance(LeaseTime(entry.lease_time_ms), WallTime(entry.wall_time_ms));
+        let mut expirations_left = self.bounds.tick_items_max;
+        self.expire_tasks(&mut expirations_left);
         let mut outcomes = Vec::with_capacity(entry.commands.len());
         for command in entry.commands {
             self.next(at);
             outcomes.push(self.carry(command, None));
+            // The command may have created a task that has already expired.
+            self.expire_tasks(&mut expirations_left);
         }
         self.new_token = Token::default();
         std::mem::swap(&mut self.effects, effects);
@@ -166,9 +170,7 @@ impl State {
                 });
                 Outcome::Settled(settled.collect())
             }
-            Command::Extend(extend) => {
-                Outcome::Extended(self.extend(by, extend).map(|(_, lease_ms)| lease_ms))
-            }
+            Command::Extend(extend) => Outcome::Extended(self.extend(by, extend, String::new())),
             Command::ReserveMembers(reserve) => Outcome::Reserved(self.reserve_members(reserve)),
             Command::SetLevel(level) => {
                 self.raise(level);
@@ -188,10 +190,7 @@ impl State {
                 Err(refusal) => Outcome::Schedule(refusal),
             },
             Command::Report(extend, progress) => {
-                Outcome::Extended(self.extend(by, extend).map(|(seq, lease_ms)| {
-                    self.set_progress(seq, &progress);
-                    lease_ms
-                }))
+                Outcome::Extended(self.extend(by, extend, progress))
             }
             Command::SetAccess(row) => {
                 self.set_access(row.map(|row| *row));

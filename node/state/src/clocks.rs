@@ -93,6 +93,7 @@ impl State {
         let ends = self.record_index.ends.first();
         let moments = [
             index.due.first().map(|(at, _)| *at),
+            self.next_expiration().map(|(at, _)| at),
             delays.map(|until| meta.wall_time_at(until)),
             starts_again.map(|at| meta.wall_time_at(at)),
             ends.map(|row| meta.wall_time_at(row.end_ms)),

@@ -456,6 +456,39 @@ pub enum Rejection {
     ScheduleNotFound { name: Name },
     #[error("{} lacks the right {} on {}", .0.caller, .0.right, .0.scope)]
     NotAllowed(Box<Denial>),
+    // From feature level 6 on:
+    #[error("queue {queue} is full: its {setting} is {limit}")]
+    QueueFull {
+        queue: Name,
+        setting: QueueLimit,
+        limit: u64,
+    },
+    #[error(
+        "a payload of {bytes} bytes can never fit into queue {queue}: its max_bytes is {limit}"
+    )]
+    PayloadOverQueueLimit { queue: Name, bytes: u64, limit: u64 },
+}
+
+impl Rejection {
+    /// Whether a create was rejected because the store or the queue has no space for the task.
+    pub(crate) fn is_out_of_space(&self) -> bool {
+        matches!(
+            self,
+            Rejection::Full { .. }
+                | Rejection::AtLimit { .. }
+                | Rejection::QueueFull { .. }
+                | Rejection::PayloadOverQueueLimit { .. }
+        )
+    }
+}
+
+/// A queue setting that limits unfinished tasks. Displayed as the name of the setting.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
+pub enum QueueLimit {
+    #[display("max_length")]
+    Length,
+    #[display("max_bytes")]
+    Bytes,
 }
 
 /// A limit of the whole store.

@@ -90,8 +90,7 @@ impl Loader {
             }
             Row::Details(row) => {
                 tables.details.check_next(&row, has_task(row.seq))?;
-                let (tables, scratch) = (&mut state.tables, &mut state.scratch);
-                tables.details.set(row.into_owned(), scratch);
+                state.insert_details(row.into_owned());
             }
         }
         Ok(())

@@ -24,6 +24,13 @@ impl State {
                 self.note_empty(namespace);
             }
         }
+        if before < 6 && level >= 6 {
+            // FIFO groups get their concurrency limit of one.
+            let rows: Vec<Arc<RulesRow>> = self.tables.rules.values().cloned().collect();
+            for row in rows.into_iter().filter(|row| row.rules.0.ordered) {
+                self.set_rules(RulesRow::clone(&row));
+            }
+        }
     }
 
     /// Rules have another meaning from now on.

@@ -124,6 +124,8 @@ fn text_bytes(why: &Rejection) -> usize {
         | Rejection::AtLimit { .. }
         | Rejection::QueueInUse { .. }
         | Rejection::ScheduleNotFound { .. }
+        | Rejection::QueueFull { .. }
+        | Rejection::PayloadOverQueueLimit { .. }
         | Rejection::NotAllowed(_) => 0,
     }
 }

@@ -20,6 +20,7 @@ use crate::State;
 use crate::command::{Extend, Rejection, Settle, TaskState};
 use crate::id::Key;
 use crate::task::create::{CreatePlan, CreateTask, InQueue, Room};
+use crate::task::length_limits::Growth;
 use crate::task::tie::Together;
 use limits::WRITE_BYTES_MAX;
 
@@ -194,6 +195,7 @@ impl State {
             Some(wrong) => Err(wrong),
             None => {
                 self.check_room_for(write, &steps)?;
+                self.check_net_growth(&steps)?;
                 if self.feature_level() >= 4 {
                     self.check_room_to_run(&steps)?;
                 }
@@ -251,6 +253,29 @@ impl State {
             room.map_err(|why| full(last_task, why))?;
         }
         Ok(())
+    }
+
+    /// Checks the net effect on each queue against its length limits. A rejection names the queue's last create.
+    fn check_net_growth(&self, steps: &[Step]) -> Result<(), Stop> {
+        let mut queues: BTreeMap<_, (Growth, usize)> = BTreeMap::new();
+        for (place, step) in steps.iter().enumerate() {
+            let growth = match step {
+                Step::Create(plan) => Growth::of_create(self, plan),
+                Step::Settle(plan) => Growth::of_settle(self, plan),
+                _ => None,
+            };
+            if let Some((queue, growth)) = growth {
+                let (sum, last_create) = queues.entry(queue).or_default();
+                *sum += growth;
+                if matches!(step, Step::Create(_)) {
+                    *last_create = place;
+                }
+            }
+        }
+        queues.into_iter().try_for_each(|(queue, (growth, place))| {
+            let checked = self.check_queue_limits(queue, growth);
+            checked.map_err(|why| refused(Part::Effect(place as u32), why))
+        })
     }
 
     /// Each extend was checked alone. Tasks that go on after their leases ran out must also keep to the limits of their

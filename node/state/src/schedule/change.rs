@@ -90,8 +90,8 @@ impl State {
         let id = row.task_id(row.next_ms);
         let namespace = tick.create.namespace.clone();
         let created = self.create(None, tick.create, false).pop();
-        if let Some(Err(Rejection::Full { .. } | Rejection::AtLimit { .. })) = created {
-            // A store without room for the task tries the same tick again later.
+        if matches!(&created, Some(Err(rejection)) if rejection.is_out_of_space()) {
+            // Retry the same tick later.
             row.due_ms = self.now().delay_time_ms.after(SCHEDULE_RETRY_MS);
             return self.put_schedule(row);
         }

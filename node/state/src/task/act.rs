@@ -38,6 +38,9 @@ impl ActPlan {
                     true => (Phase::Pending, TaskState::Pending),
                     false => (now.available(), TaskState::Available),
                 };
+                if anew {
+                    state.clear_past_expiration(seq);
+                }
                 state.update(seq, |row| {
                     let mut past = row.past().clone();
                     past.phase = phase;

@@ -32,12 +32,14 @@ impl State {
         let before = u128::from_le_bytes(row.hash);
         let (was_finished, stood) = (row.finished_ms().is_some(), row.state());
         let had_payload = row.payload().is_some();
+        let could_expire = row.can_expire();
         let changed = change(row);
         row.revision = revision;
         let hash = row.rehash(&mut self.scratch);
         self.index.place(Way::In, row, group);
         let (queue, stands) = (row.queue, row.state());
         let is_finished = row.finished_ms().is_some();
+        let can_expire = row.can_expire();
         if had_payload && row.payload().is_none() {
             self.effects.push(PayloadEffect::Drop { seq: seq.0 });
         }
@@ -60,6 +62,9 @@ impl State {
         }
         if was_finished != is_finished {
             self.index_key(seq);
+        }
+        if could_expire != can_expire {
+            self.index_expiration(seq);
         }
         if tie.is_some() {
             if stands == TaskState::Completed && stood == TaskState::Discarded {
@@ -88,6 +93,7 @@ impl State {
         self.delete_key(&row);
         self.delete_tie(&row);
         self.tables.errors.take(&seq, &mut self.scratch);
+        self.index_expiration(seq);
         self.tables.details.take(&seq, &mut self.scratch);
         self.note_overfull(row.queue);
         self.forget_empty_queue(row.queue);

@@ -28,7 +28,7 @@ impl State {
         }
         if seqs.is_empty() {
             let (chosen, late) = self.choose(namespace, claim);
-            late.into_iter().for_each(|seq| self.discard_late(seq));
+            late.into_iter().for_each(|seq| self.expire(seq));
             self.lease(&chosen, claim);
             seqs = chosen;
         }
@@ -101,7 +101,7 @@ impl State {
                 if chosen.len() == tasks_max {
                     return (chosen, late);
                 }
-                if self.is_too_late(row) {
+                if self.is_expired(row) {
                     late.push(row.seq);
                     continue;
                 }

@@ -3,6 +3,7 @@
 use uuid::Variant;
 
 use super::details::DetailsRow;
+use super::length_limits::Growth;
 use super::queue::share;
 use super::row::{Fresh, Phase, TaskRow};
 use super::tie::{Together, check_may_wait};
@@ -193,7 +194,7 @@ impl CreateTask<'_> {
                 details: *details,
                 ..DetailsRow::default()
             };
-            state.tables.details.set(row, &mut state.scratch);
+            state.insert_details(row);
         }
         state.bind(seq, extras.tie);
         Created {
@@ -225,6 +226,9 @@ impl State {
                 together: &Together::default(),
             };
             let plan = create.check(self)?;
+            if let Some((queue, growth)) = Growth::of_create(self, &plan) {
+                self.check_queue_limits(queue, growth)?;
+            }
             Ok(CreateTask::act(self, plan))
         });
         created.collect()

@@ -9,7 +9,6 @@ use taskstore_api::v1;
 
 use super::carried::{self, Carried};
 use super::failure;
-use super::row::TaskRow;
 use super::settle::SettlePlan;
 use crate::State;
 use crate::clocks::{LeaseTime, WallTime};
@@ -25,9 +24,9 @@ const NO_LIMIT: LeaseTime = LeaseTime(u64::MAX);
 pub struct Details {
     labels: Box<[Box<str>]>,
     /// 0: no limit.
-    run_ms_max: u64,
+    pub(crate) run_ms_max: u64,
     /// `NONE`: never.
-    start_by_ms: WallTime,
+    pub(crate) start_by_ms: WallTime,
     carried: Carried,
 }
 
@@ -115,7 +114,14 @@ impl DetailsRow {
 }
 
 impl State {
-    fn set_details(&mut self, row: DetailsRow) {
+    /// Adds the details of a task that was just created or loaded.
+    pub(crate) fn insert_details(&mut self, row: DetailsRow) {
+        let seq = row.seq;
+        self.set_details(row);
+        self.index_expiration(seq);
+    }
+
+    pub(super) fn set_details(&mut self, row: DetailsRow) {
         self.tables.details.set(row, &mut self.scratch);
     }
 
@@ -141,29 +147,6 @@ impl State {
         };
         let has = |label: &String| found.details.labels.iter().any(|own| **own == **label);
         labels.iter().all(has)
-    }
-
-    /// Whether no worker has started the task by the time that its create has named.
-    pub(super) fn is_too_late(&self, row: &TaskRow) -> bool {
-        row.past().token == 0
-            && self.details(row.seq).is_some_and(|found| {
-                let start_by_ms = found.details.start_by_ms;
-                start_by_ms != WallTime::NONE && start_by_ms < self.now().wall_time_ms
-            })
-    }
-
-    /// Gives up an available task that nobody has started in time.
-    pub(super) fn discard_late(&mut self, seq: Seq) {
-        let now = self.now();
-        let queue = self.update(seq, |row| {
-            let past = row.past_mut();
-            past.phase = now.discarded();
-            past.error = Some(failure::TOO_LATE.into());
-            row.queue
-        });
-        self.note_end(seq, None, Some(now.wall_time_ms));
-        // A claim that waits for the queue's next task counted this one.
-        self.index.gained.extend(queue);
     }
 
     /// Begins an attempt, and returns its `run_until_ms`.
@@ -208,9 +191,8 @@ impl State {
     }
 
     /// Keeps the progress that a worker reports. A store without room for it keeps the report before.
-    pub(crate) fn set_progress(&mut self, seq: Seq, progress: &str) {
-        let has_room = self.tables.details.bytes() < self.bounds.details_bytes_max;
-        if progress.is_empty() || !has_room {
+    pub(super) fn set_progress(&mut self, seq: Seq, progress: &str) {
+        if progress.is_empty() || self.check_room_for_details().is_err() {
             return;
         }
         let before = self.details(seq);

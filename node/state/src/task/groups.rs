@@ -61,9 +61,26 @@ pub(crate) struct Groups {
     /// Available tasks of all groups, and how many of them could start now.
     waiting: u64,
     startable: u64,
-    /// The available tasks that are so since their creation, and all others by the wall time since which they are.
-    at_once: SeqSet,
-    timed_since: BTreeSet<(WallTime, Seq)>,
+    ages: Ages,
+    /// In a FIFO queue, since when each task has been available, unless that is since its creation.
+    available_since: BTreeMap<Seq, WallTime>,
+}
+
+/// The tasks that count for the age of a queue: all available ones, but in a FIFO queue only those that can start.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct Ages {
+    /// Tasks that have been available since their creation, so that the lowest number is the oldest.
+    since_creation: SeqSet,
+    others: BTreeSet<(WallTime, Seq)>,
+}
+
+impl Ages {
+    fn place(&mut self, way: Way, seq: Seq, since: Option<WallTime>) {
+        match since {
+            None => self.since_creation.place(way, seq),
+            Some(since) => way.entry(&mut self.others, (since, seq)),
+        }
+    }
 }
 
 impl Turn {
@@ -77,17 +94,39 @@ impl Turn {
 impl Group {
     /// How many of its tasks could start now.
     pub fn startable(&self, rule: GroupRule) -> u64 {
-        if rule.ordered {
-            return u64::from(self.next_in_order().is_some());
-        }
-        let free = rule.running_max.saturating_sub(self.running);
-        self.waiting.min(free)
+        let candidates = match rule.ordered {
+            true => u64::from(self.next_in_order().is_some()),
+            false => self.waiting,
+        };
+        candidates.min(rule.running_max.saturating_sub(self.running))
     }
 
     /// The only task that an ordered group may start now, and its priority.
     pub fn next_in_order(&self) -> Option<(Seq, u8)> {
         let (seq, priority) = self.in_order.first_key_value()?;
         priority.map(|priority| (*seq, priority))
+    }
+
+    fn count(&mut self, way: Way, row: &TaskRow, rule: GroupRule) {
+        way.count(&mut self.unfinished, 1);
+        let priority = match row.state() {
+            TaskState::Available => {
+                self.available.place(way, row);
+                way.count(&mut self.waiting, 1);
+                Some(row.priority)
+            }
+            TaskState::Running => {
+                way.count(&mut self.running, 1);
+                None
+            }
+            TaskState::Retryable => None,
+            _ => return,
+        };
+        match way {
+            Way::In if rule.ordered => _ = self.in_order.insert(row.seq, priority),
+            Way::In => {}
+            Way::Out => _ = self.in_order.remove(&row.seq),
+        }
     }
 
     fn place(&self, name: &Arc<str>, rule: GroupRule) -> Option<Place> {
@@ -117,9 +156,9 @@ impl Groups {
     }
 
     pub fn oldest_since_ms(&self, rows: &TaskRows) -> Option<WallTime> {
-        let first = self.at_once.after(0).next();
+        let first = self.ages.since_creation.after(0).next();
         let at_once = first.and_then(|seq| Some(rows.get(seq)?.created_ms));
-        let timed = self.timed_since.first().map(|(since_ms, _)| *since_ms);
+        let timed = self.ages.others.first().map(|(since_ms, _)| *since_ms);
         at_once.into_iter().chain(timed).min()
     }
 
@@ -138,42 +177,25 @@ impl Groups {
             return;
         }
         let state = row.state();
+        self.list(Way::Out, name, rule);
         if state == TaskState::Available {
-            match is_at_once(row) {
-                true => self.at_once.place(way, row.seq),
-                false => {
-                    let since = (row.available_since_ms(), row.seq);
-                    way.entry(&mut self.timed_since, since);
-                }
+            let since = (!is_at_once(row)).then(|| row.available_since_ms());
+            match (rule.ordered, since, way) {
+                (false, ..) => self.ages.place(way, row.seq, since),
+                (true, None, _) => {}
+                (true, Some(since), Way::In) => _ = self.available_since.insert(row.seq, since),
+                (true, Some(_), Way::Out) => _ = self.available_since.remove(&row.seq),
             }
         }
-        self.change(name, rule, |group| {
-            way.count(&mut group.unfinished, 1);
-            let in_order = match state {
-                TaskState::Available => Some(Some(row.priority)),
-                TaskState::Running | TaskState::Retryable => Some(None),
-                _ => None,
-            };
-            match (way, in_order) {
-                (Way::In, Some(priority)) if rule.ordered => {
-                    group.in_order.insert(row.seq, priority);
-                }
-                (Way::In, _) => {}
-                (Way::Out, _) => _ = group.in_order.remove(&row.seq),
-            }
-            match state {
-                TaskState::Available => {
-                    group.available.place(way, row);
-                    way.count(&mut group.waiting, 1);
-                }
-                TaskState::Running => way.count(&mut group.running, 1),
-                _ => {}
-            }
-        });
+        let group = self.by_name.entry(name.clone()).or_default();
+        group.count(way, row, rule);
+        self.list(Way::In, name, rule);
     }
 
     pub fn set_turn(&mut self, name: &Arc<str>, turn: Turn, rule: GroupRule) {
-        self.change(name, rule, |group| group.turn = turn);
+        self.list(Way::Out, name, rule);
+        self.by_name.entry(name.clone()).or_default().turn = turn;
+        self.list(Way::In, name, rule);
     }
 
     /// The group has no unfinished task.
@@ -181,48 +203,36 @@ impl Groups {
         self.by_name.remove(name);
     }
 
-    /// Other rules hold. There may be millions of groups, so only those that enter or leave the line are looked up in it.
-    /// The order changes only while the queue has no unfinished tasks.
+    /// Applies new settings. There may be millions of groups, so only those that enter or leave the line are updated.
+    /// `ordered` changes only while the queue has no unfinished tasks.
     pub fn set_rule(&mut self, before: GroupRule, rule: GroupRule) {
+        let mut moved = Vec::new();
         for (name, group) in &self.by_name {
             let (could, can) = (group.startable(before), group.startable(rule));
-            self.startable = self.startable - could + can;
-            let larger = GroupRule {
-                running_max: before.running_max.max(rule.running_max),
-                ..rule
-            };
-            if (could > 0) != (can > 0)
-                && let Some(place) = group.place(name, larger)
-            {
-                match can > 0 {
-                    true => self.line.insert(place),
-                    false => self.line.remove(&place),
-                };
+            match (could > 0) == (can > 0) {
+                true => self.startable = self.startable - could + can,
+                false => moved.push(name.clone()),
             }
+        }
+        for name in moved {
+            self.list(Way::Out, &name, before);
+            self.list(Way::In, &name, rule);
         }
     }
 
-    fn change(&mut self, name: &Arc<str>, rule: GroupRule, change: impl FnOnce(&mut Group)) {
-        self.leave(name, rule);
-        change(self.by_name.entry(name.clone()).or_default());
-        self.enter(name, rule);
-    }
-
-    fn leave(&mut self, name: &Arc<str>, rule: GroupRule) {
-        if let Some(group) = self.by_name.get(name) {
-            self.waiting -= group.waiting;
-            self.startable -= group.startable(rule);
-            if let Some(place) = group.place(name, rule) {
-                self.line.remove(&place);
+    /// Adds a group to the sums, the line and the ages, or removes it from them.
+    fn list(&mut self, way: Way, name: &Arc<str>, rule: GroupRule) {
+        let Some(group) = self.by_name.get(name) else {
+            return;
+        };
+        way.count(&mut self.waiting, group.waiting);
+        way.count(&mut self.startable, group.startable(rule));
+        if let Some(place) = group.place(name, rule) {
+            way.entry(&mut self.line, place);
+            if let Some((head, _)) = group.next_in_order() {
+                let since = self.available_since.get(&head).copied();
+                self.ages.place(way, head, since);
             }
-        }
-    }
-
-    fn enter(&mut self, name: &Arc<str>, rule: GroupRule) {
-        if let Some(group) = self.by_name.get(name) {
-            self.waiting += group.waiting;
-            self.startable += group.startable(rule);
-            self.line.extend(group.place(name, rule));
         }
     }
 }

@@ -51,6 +51,8 @@ pub(crate) struct Index {
     /// Scheduled and retryable tasks, by the moment at which they are due.
     pub due: BTreeSet<(WallTime, Seq)>,
     pub delays: BTreeSet<(DelayTime, Seq)>,
+    /// Unfinished tasks that were never claimed, by their `start_by_ms`.
+    pub expirations: BTreeSet<(WallTime, Seq)>,
     /// Running tasks by their deadline.
     pub leases: BTreeSet<(LeaseTime, Seq)>,
     /// The oldest finished task of each queue that has one, by its end, and by the time until which its queue keeps it.
@@ -186,7 +188,12 @@ impl Index {
         let queue = &mut self.queues[row.queue];
         way.count(&mut queue.counts[row.state() as usize], 1);
         if let Some(group) = group {
+            let startable = queue.groups.startable();
             queue.groups.place(way, group, row, queue.rules.of_groups());
+            // A task that leaves a FIFO group unblocks the one behind it.
+            if queue.groups.startable() > startable {
+                self.gained.insert(row.queue);
+            }
         }
         way.count(&mut self.kept_bytes, row.kept_bytes());
         let payload_bytes = u64::from(row.payload_bytes);

@@ -35,6 +35,11 @@ pub(crate) struct Rules {
     pub running_max: u64,
     pub group_running_max: u64,
     pub ordered: bool,
+    /// How many tasks of a FIFO group may run at once: one from feature level 6 on. Before that, an earlier task that
+    /// became available started beside the running one.
+    pub fifo_running_max: u64,
+    pub max_length: u64,
+    pub max_bytes: u64,
     pub rate: Option<Rate>,
     pub keep_ms: u64,
     /// Finished tasks beyond this number are kept for `keep_ms_least` alone: a caller who got no answer asks again, and
@@ -66,6 +71,12 @@ impl Rules {
             running_max: or(set.running_max.into(), u64::MAX),
             group_running_max: or(set.group_running_max.into(), u64::MAX),
             ordered: set.ordered,
+            fifo_running_max: match set.ordered && level >= 6 {
+                true => 1,
+                false => u64::MAX,
+            },
+            max_length: or(set.max_length, u64::MAX),
+            max_bytes: or(set.max_bytes, u64::MAX),
             rate: (set.starts_max > 0).then(|| Rate {
                 starts_max: set.starts_max.into(),
                 per_ms: or(set.starts_per_ms, 1_000),
@@ -87,7 +98,10 @@ impl Rules {
 
     pub fn of_groups(&self) -> GroupRule {
         GroupRule {
-            running_max: self.group_running_max,
+            running_max: match self.ordered {
+                true => self.fifo_running_max,
+                false => self.group_running_max,
+            },
             ordered: self.ordered,
         }
     }
@@ -187,9 +201,10 @@ impl State {
         let in_queue = queue.counts[TaskState::Running as usize];
         let in_group = group.map_or(0, |group| group.running);
         let rules = &queue.rules;
+        let group_max = rules.group_running_max.min(rules.fifo_running_max);
         (
             rules.running_max.saturating_sub(in_queue),
-            rules.group_running_max.saturating_sub(in_group),
+            group_max.saturating_sub(in_group),
         )
     }
 }

@@ -114,6 +114,8 @@ impl Settle {
 pub struct ExtendPlan {
     pub seq: Seq,
     lease_ms: u64,
+    /// Empty keeps the progress that the task has.
+    pub progress: String,
 }
 
 impl Extend {
@@ -139,12 +141,17 @@ impl Extend {
         Ok(ExtendPlan {
             seq: row.seq,
             lease_ms,
+            progress: String::new(),
         })
     }
 
     /// Returns the lease now held, in milliseconds from this entry.
     pub(crate) fn act(state: &mut State, plan: ExtendPlan) -> u64 {
-        let ExtendPlan { seq, lease_ms } = plan;
+        let ExtendPlan {
+            seq,
+            lease_ms,
+            progress,
+        } = plan;
         let now_ms = state.tables.meta.lease_time_ms;
         let until_ms = now_ms.after(lease_ms);
         let until_ms = until_ms.min(state.run_until_ms(seq));
@@ -161,21 +168,26 @@ impl Extend {
                 });
             }
         });
+        state.set_progress(seq, &progress);
         until_ms.since(now_ms)
     }
 }
 
 impl State {
-    /// Extends a lease. Returns its task, and its length in milliseconds.
+    /// Extends a lease. Returns its length in milliseconds.
     pub(crate) fn extend(
         &mut self,
         by: Option<&Caller>,
         extend: Extend,
-    ) -> Result<(Seq, u64), Rejection> {
+        progress: String,
+    ) -> Result<u64, Rejection> {
         let Lease { namespace, id, .. } = &extend.lease;
         self.check_task(by, Right::Work, namespace, id)?;
-        let plan = extend.check(self)?;
-        Ok((plan.seq, Extend::act(self, plan)))
+        let plan = ExtendPlan {
+            progress,
+            ..extend.check(self)?
+        };
+        Ok(Extend::act(self, plan))
     }
 
     fn leased(&self, lease: &Lease) -> Result<&TaskRow, Rejection> {
@@ -226,6 +238,18 @@ fn kind(action: &SettleAction) -> SettleKind {
     }
 }
 
+impl TaskRow {
+    pub(super) fn is_finished_by(&self, action: &SettleAction) -> bool {
+        match action {
+            SettleAction::Complete { .. } => true,
+            SettleAction::Fail { discard, .. } => {
+                *discard || self.past().failures + 1 >= u32::from(self.attempts_max)
+            }
+            SettleAction::Release | SettleAction::ReleaseLater { .. } => false,
+        }
+    }
+}
+
 fn settle_row(
     row: &mut TaskRow,
     action: SettleAction,
@@ -233,7 +257,7 @@ fn settle_row(
     back_off: BackOff,
     is_crowded: bool,
 ) {
-    let (seq, attempts_max) = (row.seq, u32::from(row.attempts_max));
+    let (seq, is_over) = (row.seq, row.is_finished_by(&action));
     let past = row.past_mut();
     match action {
         SettleAction::Complete { result } => {
@@ -245,10 +269,9 @@ fn settle_row(
         SettleAction::Fail {
             mut error,
             retry_after_ms,
-            discard,
+            ..
         } => {
             past.failures += 1;
-            let is_over = discard || past.failures >= attempts_max;
             let error_bytes_max = match (is_crowded, is_over) {
                 (true, false) => ERROR_BYTES_CROWDED,
                 (true, true) if now.level >= 2 => ERROR_BYTES_DISCARDED_CROWDED,

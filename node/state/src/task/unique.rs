@@ -37,6 +37,7 @@ impl State {
         let seqs = self.index.keys.range(all).map(|(_, _, seq)| *seq);
         let rows = seqs.filter_map(|seq| Some(&**self.tables.tasks.get(seq)?));
         let rows = rows.filter(|row| !together.finished.contains(&&row.id));
+        let rows = rows.filter(|row| self.feature_level() < 6 || !self.is_expired(row));
         let mut rows = rows.map(|row| {
             let is_held = together.held.contains(&&row.id);
             (row, is_held || row.state() == TaskState::Running)

@@ -27,7 +27,12 @@ impl Index {
                     queue.groups.clone(),
                     (queue.rules.clone(), queue.starts_again_ms),
                 );
-                (queue.namespace, lists, queue.counts, queue.payload_bytes)
+                (
+                    queue.namespace,
+                    lists,
+                    queue.counts,
+                    (queue.payload_bytes, queue.unfinished_bytes),
+                )
             })
             .collect();
         let lists = (
@@ -41,6 +46,7 @@ impl Index {
             (self.kept_until.clone(), self.starts_again.clone()),
             (self.namespace_numbers.clone(), self.queue_numbers.clone()),
             (self.empty.clone(), self.results.clone()),
+            self.expirations.clone(),
         );
         (
             queues,

@@ -158,14 +158,14 @@ proptest! {
 
     #[test]
     fn a_rewrite_changes_nothing_else_and_everything_after_it_is_greater(
-        before in prop::collection::vec(super::properties::play(), 1..60),
-        after in prop::collection::vec(super::properties::play(), 1..30),
+        before in prop::collection::vec(super::model::history::plain_step(), 1..60),
+        after in prop::collection::vec(super::model::history::plain_step(), 1..30),
     ) {
         let mut world = World::new();
         world.state.note_members([1 << 32 | 3]);
         world.reserve("scale");
         let mut last_claim = world.index;
-        super::properties::go_on(&mut world, &before, &mut last_claim);
+        super::model::history::apply_steps(&mut world, &before, &mut last_claim);
         let tables = world.state.tables().clone();
         world.rewrite();
         world.check();
@@ -194,7 +194,7 @@ proptest! {
         let (hash, index) = (world.state.hash(), world.index);
         world.state = reload(&world.state);
         prop_assert_eq!(world.state.hash(), hash);
-        super::properties::go_on(&mut world, &after, &mut last_claim);
+        super::model::history::apply_steps(&mut world, &after, &mut last_claim);
         for row in world.state.tables().tasks.values() {
             let is_new = row.past().token > Token::new(2, index).0;
             prop_assert!(is_new || row.state() != TaskState::Running);

@@ -340,3 +340,51 @@ fn the_tick_after_a_failure_brings_a_run() {
         assert_eq!(state, Some(stands), "at level {level}");
     }
 }
+
+#[test]
+fn a_tick_into_a_full_queue_is_retried() {
+    for (max_length, max_bytes) in [(1, 0), (0, 1)] {
+        let mut world = World::at_level(crate::FEATURE_LEVEL, Bounds::default());
+        let configure = |max_length, max_bytes| {
+            let settings = v1::QueueRules {
+                max_length,
+                max_bytes,
+                ..Default::default()
+            };
+            Command::SetRules(crate::command::SetRules {
+                namespace: name("ns"),
+                queue: name("q"),
+                change: RulesChange::Rules(crate::encoded::Encoded(settings)),
+            })
+        };
+        let propose = |world: &mut World| {
+            let mut tick = tick(&world.row("s"), START_MS + 2 * HOUR);
+            let id = tick.create.tasks[0].task.id.to_string();
+            tick.create.tasks = vec![creation(&id, Default::default())];
+            world.one(Command::Schedule(Change::TickAll(vec![tick])));
+        };
+        world.create("q", vec![task("a")]);
+        world.one(configure(max_length, max_bytes));
+        world
+            .schedule(set("s", hourly("a"), START_MS + HOUR))
+            .expect("set");
+        world.pass(HOUR);
+        propose(&mut world);
+        assert_eq!(
+            (world.state.task_rows(), world.row("s").next_ms.0),
+            (1, START_MS + HOUR)
+        );
+        let retry_ms = world.state.next_deadlines().schedule_ms;
+        assert_eq!(
+            retry_ms,
+            Some(WallTime(world.wall_time_ms + SCHEDULE_RETRY_MS))
+        );
+
+        world.one(configure(0, 0));
+        propose(&mut world);
+        assert_eq!(
+            (world.state.task_rows(), world.row("s").next_ms.0),
+            (2, START_MS + 2 * HOUR)
+        );
+    }
+}

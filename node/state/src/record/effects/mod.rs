@@ -9,6 +9,7 @@ pub(crate) mod before;
 mod create;
 mod delete;
 mod extend;
+mod progress;
 mod put;
 mod release;
 mod settle;
@@ -22,6 +23,7 @@ use self::before::{Before, Miss};
 pub use self::create::CreateTask;
 pub use self::delete::Delete;
 pub use self::extend::ExtendLease;
+pub use self::progress::ReportProgress;
 pub use self::put::Put;
 pub use self::release::Release;
 pub use self::settle::SettleTask;
@@ -84,6 +86,7 @@ effects! {
     #[serde(with = "Task::<(Option<Unique>, Tie)>")]
     CreateTied(CreateTask), level 3;
     CreateTask(CreateTask), level 5;
+    Progress(ReportProgress), level 6;
 }
 
 pub trait EffectRule {

@@ -41,7 +41,8 @@ fn bounds() -> Bounds {
     }
 }
 
-const LOGS: [&[u8]; FEATURE_LEVEL as usize] = [
+/// The frozen levels: all but the newest, which gets its log with its first release.
+const LOGS: [&[u8]; FEATURE_LEVEL as usize - 1] = [
     include_bytes!("level-1.log"),
     include_bytes!("level-2.log"),
     include_bytes!("level-3.log"),

@@ -149,6 +149,8 @@ impl Player {
                     0 => RulesChange::Paused(self.coin()),
                     _ => RulesChange::Rules(Encoded(v1::QueueRules {
                         ordered: level >= 5 && self.below(4) == 0,
+                        max_length: self.one_of(&[0, 0, 8]) * u64::from(level >= 6),
+                        max_bytes: self.one_of(&[0, 0, 40]) * u64::from(level >= 6),
                         ..self.rules()
                     })),
                 },

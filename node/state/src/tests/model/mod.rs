@@ -1,0 +1,304 @@
+//! The reference model: the semantics of tasks and queues over one list that is searched from end to end.
+//!
+//! It has no index, so nothing in it can go stale. Plain tasks and unique keys are modelled at every feature level.
+//! Groups, queue settings, dependencies, timeouts, expiration and transactions are modelled at the current level.
+
+mod claim;
+mod create;
+pub mod history;
+mod outcome;
+mod properties;
+mod settle;
+mod time;
+
+use std::collections::BTreeMap;
+
+use taskstore_api::v1::QueueRules;
+
+use self::outcome::{Expected, Reason};
+use crate::command::{
+    Act, Action, Command, Entry, Outcome, RulesChange, SetRules, Target, TaskState,
+};
+use crate::{At, Bounds};
+use TaskState::*;
+
+#[derive(Debug, Clone)]
+struct Task {
+    seq: u64,
+    queue: String,
+    id: String,
+    /// The fields that a retried create must repeat.
+    body: String,
+    priority: u8,
+    bytes: u64,
+    not_before: u64,
+    lease_ms: u64,
+    attempts_max: u32,
+    key: Option<String>,
+    /// Empty for none.
+    group: String,
+    parent: Option<u64>,
+    /// 0 for none, as is `start_by`.
+    timeout_ms: u64,
+    start_by: u64,
+
+    state: TaskState,
+    /// The lease deadline, due time or finish time, in the clock of the state.
+    until: u64,
+    /// Whether a retry is due by delay time rather than wall time.
+    is_delayed: bool,
+    /// Its position among available tasks, and whether that is a time other than its creation.
+    since: u64,
+    is_timed: bool,
+    /// When it last became available again, and whether that moved it to the back.
+    returned: Option<u64>,
+    is_requeued: bool,
+    has_payload: bool,
+    /// Cancelled by the create of another task with its unique key.
+    is_replaced: bool,
+    /// The command that created it, or in which its last child finished.
+    released_in: u64,
+
+    token: u64,
+    /// The claim id, and the position in its response.
+    claim: (String, usize),
+    /// The duration of the current lease, from feature level 5 on.
+    granted_ms: Option<u64>,
+    /// The lease time at which the current attempt times out.
+    times_out: Option<u64>,
+    failures: u32,
+    abandonments: u32,
+    /// The token, kind and resulting state of the last settle.
+    settled: Option<(u64, u8, TaskState)>,
+    /// The last five, with their times.
+    errors: Vec<(u64, String)>,
+}
+
+#[derive(Debug, Clone, Default)]
+struct Queue {
+    settings: QueueRules,
+    paused: bool,
+    /// The delay times of recent claims, for the rate limit.
+    starts: Vec<u64>,
+    /// When each group with unfinished tasks was created or last served: the command, and the position in its claim.
+    turns: BTreeMap<String, (u64, usize)>,
+}
+
+#[derive(Clone)]
+struct Model {
+    tasks: Vec<Task>,
+    queues: BTreeMap<String, Queue>,
+    bounds: Bounds,
+    lease: u64,
+    wall: u64,
+    delay: u64,
+    level: u32,
+    last_seq: u64,
+    /// Numbers the commands.
+    command: u64,
+}
+
+impl Task {
+    /// Whether a retry starts it from the beginning.
+    fn is_dead(&self) -> bool {
+        matches!(self.state, Discarded | Cancelled)
+    }
+
+    fn is_unfinished(&self) -> bool {
+        !self.is_dead() && self.state != Completed
+    }
+}
+
+impl Model {
+    fn new(bounds: Bounds) -> Model {
+        Model {
+            tasks: Vec::new(),
+            queues: BTreeMap::new(),
+            bounds,
+            lease: 0,
+            wall: 0,
+            delay: 0,
+            level: 1,
+            last_seq: 0,
+            command: 0,
+        }
+    }
+
+    /// `actual` decides only where the semantics leave a choice: between a task with a group and one without.
+    fn apply(&mut self, at: At, entry: &Entry, actual: &[Outcome]) -> Vec<Expected> {
+        self.advance(entry);
+        let commands = entry.commands.iter().zip(actual);
+        let expected = commands.map(|(command, actual)| {
+            self.command += 1;
+            let expected = self.execute(at, command, actual);
+            self.expire();
+            expected
+        });
+        expected.collect()
+    }
+
+    fn execute(&mut self, at: At, command: &Command, actual: &Outcome) -> Expected {
+        match command {
+            Command::Create(create) => {
+                let tasks = create.tasks.iter();
+                let tasks = tasks.map(|new| self.create(&create.queue, new, &Default::default()));
+                Expected::Created(tasks.collect())
+            }
+            Command::CreateUnique(create) | Command::CreateTasks(create) => {
+                let tasks = create.tasks.iter();
+                let tasks = tasks.map(|new| self.create(&create.queue, &new.task, &new.extras));
+                Expected::Created(tasks.collect())
+            }
+            Command::Claim(claim) => Expected::Claimed(self.claim(at, claim, actual)),
+            Command::Settle(settles) => {
+                Expected::States(settles.iter().map(|one| self.settle(at, one)).collect())
+            }
+            Command::Extend(extend) => Expected::Extended(self.extend(at, extend)),
+            Command::Act(Act {
+                target: Target::Ids(ids),
+                action,
+                ..
+            }) => {
+                let acted = ids.iter().map(|id| self.act(&id.to_string(), *action));
+                Expected::States(acted.collect())
+            }
+            Command::Write(write) => Expected::Done(self.settle_and_create(at, write)),
+            Command::SetRules(set) => Expected::Done(self.configure(set)),
+            Command::SetLevel(level) => {
+                self.level = self.level.max(*level);
+                Expected::Done(Ok(()))
+            }
+            Command::Tick => Expected::Done(Ok(())),
+            other => unreachable!("no history has {other:?}"),
+        }
+    }
+
+    fn find(&self, id: &str) -> Option<usize> {
+        self.tasks.iter().position(|task| task.id == id)
+    }
+
+    fn queue(&self, name: &str) -> Queue {
+        self.queues.get(name).cloned().unwrap_or_default()
+    }
+
+    fn count(&self, filter: impl Fn(&Task) -> bool) -> u64 {
+        self.tasks.iter().filter(|task| filter(task)).count() as u64
+    }
+
+    /// The number of unfinished tasks in a queue, and the size of their payloads.
+    fn length(&self, queue: &str) -> (u64, u64) {
+        let tasks = self.tasks.iter();
+        let tasks = tasks.filter(|task| task.queue == queue && task.is_unfinished());
+        tasks.fold((0, 0), |(count, bytes), task| {
+            (count + 1, bytes + task.bytes)
+        })
+    }
+
+    fn children(&self, seq: u64) -> u64 {
+        self.count(|task| task.parent == Some(seq) && task.is_unfinished())
+    }
+
+    /// Stores a changed task.
+    fn put(&mut self, task: Task) {
+        let stored = self.tasks.iter_mut().find(|other| other.seq == task.seq);
+        *stored.expect("the task exists") = task;
+        self.propagate();
+    }
+
+    /// Releases parents whose children have finished, and gives exactly the groups with unfinished tasks a turn.
+    fn propagate(&mut self) {
+        for at in 0..self.tasks.len() {
+            if self.tasks[at].state == Pending && self.children(self.tasks[at].seq) == 0 {
+                let mut task = self.tasks[at].clone();
+                task.released_in = self.command;
+                if task.not_before > self.wall {
+                    (task.state, task.until, task.is_delayed) = (Scheduled, task.not_before, false);
+                    (task.since, task.is_timed, task.returned) = (task.not_before, true, None);
+                } else {
+                    self.retry_after(&mut task, 0);
+                }
+                self.tasks[at] = task;
+            }
+        }
+        let active = self
+            .tasks
+            .iter()
+            .filter(|task| task.is_unfinished() && !task.group.is_empty());
+        for (name, queue) in &mut self.queues {
+            let is_active = |group: &String| {
+                active
+                    .clone()
+                    .any(|t| t.queue == *name && t.group == *group)
+            };
+            queue.turns.retain(|group, _| is_active(group));
+        }
+        for task in active {
+            let turns = &mut self.queues.entry(task.queue.clone()).or_default().turns;
+            turns.entry(task.group.clone()).or_insert((self.command, 0));
+        }
+    }
+
+    /// A parent that has made no attempt yet waits again once it has an unfinished child.
+    fn wait_for_child(&mut self, parent: Option<u64>) {
+        let Some(seq) = parent.filter(|seq| self.children(*seq) == 1) else {
+            return;
+        };
+        if let Some(parent) = self.tasks.iter_mut().find(|task| task.seq == seq)
+            && matches!(parent.state, Available | Scheduled)
+            && parent.failures + parent.abandonments == 0
+        {
+            parent.state = Pending;
+        }
+    }
+
+    fn act(&mut self, id: &str, action: Action) -> Result<TaskState, Reason> {
+        let at = self.find(id).ok_or(Reason::NotFound)?;
+        let mut task = self.tasks[at].clone();
+        let is_redrive = action == Action::Run && task.is_dead();
+        match (action, task.state) {
+            (Action::Delete, state) => {
+                self.tasks.remove(at);
+                self.propagate();
+                return Ok(state);
+            }
+            (_, Completed) => return Err(Reason::WrongState),
+            (Action::Cancel, Discarded | Cancelled) | (Action::Run, Running | Available) => {}
+            (Action::Cancel, _) => (task.state, task.until) = (Cancelled, self.wall),
+            (Action::Run, _) if !task.has_payload => return Err(Reason::PayloadGone),
+            (Action::Run, _) => self.retry_after(&mut task, 0),
+        }
+        if is_redrive {
+            (task.failures, task.abandonments) = (0, 0);
+            // The last lease can no longer settle the task.
+            if task.token > 0 && task.settled.is_none_or(|last| last.0 != task.token) {
+                task.settled = Some((task.token, settle::RELEASE, Available));
+            }
+            if self.is_expired(&task) {
+                task.start_by = 0;
+            }
+            if self.children(task.seq) > 0 {
+                task.state = Pending;
+            }
+        }
+        let (state, parent) = (task.state, task.parent);
+        self.put(task);
+        self.wait_for_child(parent.filter(|_| is_redrive));
+        Ok(state)
+    }
+
+    fn configure(&mut self, set: &SetRules) -> Result<(), Reason> {
+        let (length, _) = self.length(set.queue.as_str());
+        let queue = self.queues.entry(set.queue.to_string()).or_default();
+        match &set.change {
+            RulesChange::Paused(paused) => queue.paused = *paused,
+            RulesChange::Rules(new) if new.0.ordered != queue.settings.ordered && length > 0 => {
+                return Err(Reason::QueueInUse);
+            }
+            RulesChange::Rules(new) => queue.settings = new.0,
+        }
+        if queue.settings.starts_max == 0 {
+            queue.starts.clear();
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,216 @@
+//! Runs random histories on the state and on the model. A failure prints the smallest history and how to rerun it.
+
+use std::collections::BTreeMap;
+
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::test_runner::{RngSeed, TestRunner};
+
+use super::history::{QUEUES, Step, featured_step, has_claimed, plain_step, settings};
+use super::outcome::Expected;
+use super::{Model, Task};
+use crate::command::{Entry, TaskState};
+use crate::testing::{World, name, reload};
+use crate::{At, Bounds, FEATURE_LEVEL};
+
+type Checked = Result<(), TestCaseError>;
+
+#[test]
+fn plain_tasks_match_the_model_at_every_feature_level() {
+    let histories = vec(vec(plain_step(), 1..4), 1..60);
+    check("plain_tasks_match", histories, |entries| run(20, entries));
+}
+
+#[test]
+fn all_queue_features_together_match_the_model() {
+    let histories = (
+        settings(),
+        settings(),
+        vec(vec(featured_step(), 1..4), 1..60),
+    );
+    check("all_queue_features", histories, |(p, q, mut entries)| {
+        let level = Step::RaiseLevel(FEATURE_LEVEL);
+        entries.insert(0, vec![level, Step::Configure(0, p), Step::Configure(1, q)]);
+        run(24, entries)
+    });
+}
+
+#[test]
+fn the_same_entries_give_the_same_hash_on_every_member() {
+    let histories = (vec(plain_step(), 1..60), 0..60usize);
+    check("the_same_entries_give", histories, |(steps, reload_at)| {
+        let (mut one, mut two) = (World::new(), World::new());
+        for (at, step) in steps.iter().enumerate() {
+            if at == reload_at {
+                two.state = reload(&two.state);
+            }
+            step.set_clocks(&mut one);
+            step.set_clocks(&mut two);
+            let command = step.command(&one, at as u64, 0);
+            prop_assert_eq!(one.apply(vec![command.clone()]), two.apply(vec![command]));
+            prop_assert_eq!(one.state.hash(), two.state.hash());
+        }
+        Ok(())
+    });
+}
+
+fn check<S: Strategy>(test: &str, histories: S, property: impl Fn(S::Value) -> Checked) {
+    let mut runner = TestRunner::new(ProptestConfig {
+        cases: trials::count(400, 20_000),
+        max_shrink_iters: 4_000,
+        rng_seed: RngSeed::Fixed(trials::seed(&format!("--lib {test}"))),
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    });
+    if let Err(failure) = runner.run(&histories, property) {
+        panic!("{failure}");
+    }
+}
+
+fn run(payloads_bytes_max: u64, entries: Vec<Vec<Step>>) -> Checked {
+    let bounds = Bounds {
+        finished_rows_max: 3,
+        finished_age_ms_max: 40_000,
+        discarded_age_ms_max: 90_000,
+        payloads_bytes_max,
+        ..Bounds::default()
+    };
+    let (mut world, mut model) = (World::with(bounds), Model::new(bounds));
+    let (mut tokens, mut last_claim) = (BTreeMap::new(), 0);
+    let mut claimable = [0; QUEUES.len()];
+    for steps in entries {
+        for step in &steps {
+            step.set_clocks(&mut world);
+            if let Step::Reload = step {
+                world.state = reload(&world.state);
+            }
+        }
+        let commands = steps.iter().enumerate();
+        let commands = commands.map(|(position, step)| step.command(&world, last_claim, position));
+        let entry = Entry {
+            lease_time_ms: world.lease_time_ms,
+            wall_time_ms: world.wall_time_ms,
+            commands: commands.collect(),
+        };
+        check_timers(&world, &model, &entry)?;
+        world.state.take_gained();
+
+        let outcomes = world.apply(entry.commands.clone());
+        let expected = model.apply(At::new(1, world.index), &entry, &outcomes);
+        if outcomes.iter().any(has_claimed) {
+            last_claim = world.index;
+        }
+        prop_assert_eq!(
+            Vec::from_iter(outcomes.into_iter().map(Expected::from)),
+            expected
+        );
+        world.check();
+        compare_tasks(&world, &model)?;
+        compare_queues(&mut world, &model, &mut claimable)?;
+        for task in &model.tasks {
+            let before = tokens.insert(task.seq, task.token).unwrap_or(0);
+            prop_assert!(task.token >= before, "the token of {} went back", task.id);
+        }
+    }
+    Ok(())
+}
+
+/// An idle leader writes an entry only at a deadline of the state. So if time alone changes a task or lets a claim
+/// succeed, a deadline must have passed.
+fn check_timers(world: &World, model: &Model, entry: &Entry) -> Checked {
+    if (entry.lease_time_ms, entry.wall_time_ms) == (model.lease, model.wall) {
+        return Ok(());
+    }
+    let mut later = model.clone();
+    later.advance(entry);
+    let summary = |model: &Model| {
+        let unfinished = model.tasks.iter().filter(|task| task.is_unfinished());
+        let states = Vec::from_iter(unfinished.map(|task| (task.seq, task.state)));
+        (states, QUEUES.map(|queue| model.claimable(queue) > 0))
+    };
+    let next = world.state.next_deadlines();
+    let is_due = next.lease_time_ms.is_some_and(|at| at.0 <= later.lease)
+        || next.wall_time_ms.is_some_and(|at| at.0 <= later.wall);
+    let is_set_back = later.wall < model.wall;
+    prop_assert!(
+        is_due || is_set_back || summary(model) == summary(&later),
+        "no timer fires: {next:?}"
+    );
+    Ok(())
+}
+
+fn compare_tasks(world: &World, model: &Model) -> Checked {
+    prop_assert_eq!(world.state.task_rows(), model.tasks.len() as u64);
+    for task in &model.tasks {
+        let Some(view) = world.get(&task.id) else {
+            return Err(TestCaseError::fail(format!("{} is missing", task.id)));
+        };
+        let has_last = matches!(task.state, TaskState::Running | TaskState::Completed);
+        let attempts = task.failures + u32::from(has_last);
+        prop_assert_eq!(
+            (
+                view.seq,
+                view.state,
+                view.token,
+                view.attempts,
+                view.abandonments
+            ),
+            (
+                task.seq,
+                task.state,
+                task.token,
+                attempts,
+                task.abandonments
+            )
+        );
+        let message = world.message(&task.id);
+        prop_assert_eq!(u64::from(message.children), model.children(task.seq));
+        prop_assert_eq!(message.start_by_ms, task.start_by);
+        let errors = message
+            .errors
+            .into_iter()
+            .map(|error| (error.failed_ms, error.message));
+        prop_assert_eq!(&Vec::from_iter(errors), &task.errors);
+    }
+    Ok(())
+}
+
+/// A waiting claim is proposed when its queue is reported as gained and has available tasks. So both must hold whenever
+/// more tasks can be claimed than before.
+fn compare_queues(world: &mut World, model: &Model, last_claimable: &mut [u64]) -> Checked {
+    let (namespace, gained) = (name("ns"), world.state.take_gained());
+    for (queue, last) in QUEUES.into_iter().zip(last_claimable) {
+        let claimable = model.claimable(queue);
+        let before = std::mem::replace(last, claimable);
+        prop_assert_eq!(world.state.available(&namespace, &name(queue)), claimable);
+        let is_woken = gained.contains(&(namespace.clone(), name(queue)));
+        prop_assert!(
+            is_woken || claimable <= before,
+            "claims that wait for {queue} are not woken"
+        );
+
+        let stats = world
+            .state
+            .queue(&namespace, &name(queue), model.wall)
+            .stats
+            .unwrap_or_default();
+        prop_assert_eq!(stats.unfinished_bytes, model.length(queue).1);
+        let waits_for_worker = |task: &Task| {
+            let in_group = |other: &Task| other.queue == queue && other.group == task.group;
+            let is_free = || {
+                model
+                    .next_of(queue, &task.group)
+                    .is_some_and(|next| next.seq == task.seq)
+                    && model.count(|other| in_group(other) && other.state == TaskState::Running)
+                        == 0
+            };
+            let is_fifo = model.queue(queue).settings.ordered && !task.group.is_empty();
+            task.queue == queue && task.state == TaskState::Available && (!is_fifo || is_free())
+        };
+        prop_assert_eq!(
+            stats.oldest_available_ms > 0,
+            model.count(waits_for_worker) > 0
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,136 @@
+//! What the model does as time passes: leases run out, tasks fall due or expire, and old ones are deleted.
+
+use super::{Model, Task};
+use crate::command::TaskState::*;
+use crate::command::{Entry, SettleAction};
+use crate::testing::back_off_ms;
+
+impl Model {
+    pub(super) fn advance(&mut self, entry: &Entry) {
+        self.command += 1;
+        self.lease = self.lease.max(entry.lease_time_ms);
+        if self.level >= 2 {
+            self.delay += entry.wall_time_ms.saturating_sub(self.wall);
+            self.wall = entry.wall_time_ms;
+        } else {
+            self.wall = self.wall.max(entry.wall_time_ms);
+        }
+        for at in 0..self.tasks.len() {
+            let mut task = self.tasks[at].clone();
+            if task.state == Running && task.until <= self.lease {
+                self.end_attempt(&mut task);
+            }
+            let now = if task.is_delayed {
+                self.delay
+            } else {
+                self.wall
+            };
+            if task.until <= now {
+                let is_untouched = task.token == 0 && task.errors.is_empty();
+                match task.state {
+                    Scheduled if is_untouched => task.state = Available,
+                    Scheduled | Retryable => self.retry_after(&mut task, 0),
+                    _ => {}
+                }
+            }
+            self.tasks[at] = task;
+        }
+        self.propagate();
+        self.delete_old();
+        self.expire();
+    }
+
+    fn end_attempt(&self, task: &mut Task) {
+        if task.times_out.is_some_and(|at| at <= self.lease) {
+            let timeout = SettleAction::Fail {
+                error: crate::task::failure::shown(crate::task::failure::RAN_TOO_LONG),
+                retry_after_ms: None,
+                discard: false,
+            };
+            return self.finish_attempt(task, &timeout);
+        }
+        task.abandonments += 1;
+        let (most, wait) = match self.level {
+            ..2 => (5, 0),
+            2.. => (
+                task.attempts_max.max(5),
+                back_off_ms(task.abandonments, task.seq),
+            ),
+        };
+        if task.abandonments >= most {
+            self.record_error(task, &format!("abandoned: {most} leases ran out"));
+            self.discard(task);
+        } else {
+            self.retry_after(task, wait);
+        }
+    }
+
+    pub(super) fn is_expired(&self, task: &Task) -> bool {
+        task.token == 0 && task.start_by != 0 && task.start_by < self.wall
+    }
+
+    pub(super) fn expire(&mut self) {
+        for at in 0..self.tasks.len() {
+            if self.tasks[at].is_unfinished() && self.is_expired(&self.tasks[at]) {
+                let mut task = self.tasks[at].clone();
+                let error = crate::task::failure::shown(crate::task::failure::TOO_LATE);
+                self.record_error(&mut task, &error);
+                self.discard(&mut task);
+                self.put(task);
+            }
+        }
+    }
+
+    /// Without a wait, the task is available at once.
+    pub(super) fn retry_after(&self, task: &mut Task, wait: u64) {
+        task.is_delayed = self.level >= 2;
+        let now = if task.is_delayed {
+            self.delay
+        } else {
+            self.wall
+        };
+        (task.state, task.until, task.granted_ms) = (Retryable, now + wait, None);
+        if wait == 0 {
+            task.state = Available;
+            task.returned = (self.level >= 2).then_some(self.wall);
+            task.is_requeued = self.level >= 5;
+        }
+    }
+
+    pub(super) fn record_error(&self, task: &mut Task, error: &str) {
+        if self.level >= 4 {
+            task.errors.push((self.wall, error.to_owned()));
+            task.errors = task.errors.split_off(task.errors.len().saturating_sub(5));
+        }
+    }
+
+    pub(super) fn discard(&self, task: &mut Task) {
+        (task.state, task.until) = (Discarded, self.wall);
+        task.has_payload = self.level >= 2;
+    }
+
+    fn delete_old(&mut self) {
+        let (bounds, wall) = (self.bounds, self.wall);
+        let all = self.tasks.clone();
+        // A result is kept for as long as its parent may read it.
+        let is_awaited = |task: &Task| {
+            let is_parent = |other: &Task| Some(other.seq) == task.parent && other.is_unfinished();
+            task.state == Completed && all.iter().any(is_parent)
+        };
+        let is_history = |task: &Task| !task.has_payload && !is_awaited(task);
+        self.tasks
+            .retain(|task| match task.is_dead() && task.has_payload {
+                true => task.until + bounds.discarded_age_ms_max > wall,
+                false => !is_history(task) || task.until + bounds.finished_age_ms_max > wall,
+            });
+        let mut history = self.tasks.clone();
+        history.retain(is_history);
+        self.tasks.retain(|task| {
+            let is_newer = |other: &&Task| {
+                other.queue == task.queue && (other.until, other.seq) > (task.until, task.seq)
+            };
+            let newer = history.iter().filter(is_newer).count() as u64;
+            !is_history(task) || newer < bounds.finished_rows_max
+        });
+    }
+}
