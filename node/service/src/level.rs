@@ -12,10 +12,10 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use taskstore_api::v1::QueueRules;
+
 use super::request::{Error, Request};
-use state::command::{
-    Command, Lease, Rejection, RulesChange, SetRules, Settle, SettleAction, Target,
-};
+use state::command::{Command, Lease, Rejection, RulesChange, Settle, SettleAction, Target};
 use state::id::{Name, TaskId};
 use storage::store::Store;
 use storage::version;
@@ -64,19 +64,47 @@ pub fn of_command(command: &Command) -> u32 {
         Command::Extend(extend) => of_leases([&extend.lease]),
         Command::Tick | Command::ReserveMembers(_) | Command::SetLevel(_) => FIRST,
         Command::CreateTasks(_) | Command::Report(..) => 5,
-        Command::SetRules(SetRules {
-            change: RulesChange::Rules(rules),
-            ..
-        }) if rules.0.ordered => 5,
+        Command::SetRules(set) => match &set.change {
+            RulesChange::Rules(settings) => of_settings(settings.0),
+            RulesChange::Paused(_) => 3,
+        },
         Command::Act(act) => match &act.target {
             Target::Filter(filter) => filter.selection.level().max(2),
             Target::Ids(_) => 2,
         },
         Command::CreateUnique(_) => 2,
         Command::Write(write) => write.level(),
-        Command::CreateTied(_) | Command::SetRules(_) | Command::Schedule(_) => 3,
+        Command::CreateTied(_) | Command::Schedule(_) => 3,
         Command::SetAccess(_) => 5,
         Command::Called(called) => of_command(&called.command).max(5),
+    }
+}
+
+/// A member drops the settings that it does not know, and would diverge from the others. So the pattern names every
+/// field: a new one does not compile until it has a level here.
+fn of_settings(settings: QueueRules) -> u32 {
+    match settings {
+        QueueRules {
+            max_length: 1.., ..
+        }
+        | QueueRules { max_bytes: 1.., .. } => 6,
+        QueueRules { ordered: true, .. } => 5,
+        QueueRules {
+            max_length: 0,
+            max_bytes: 0,
+            ordered: false,
+            // The settings of level 3:
+            attempts_max: _,
+            crashes_max: _,
+            retry_ms_first: _,
+            retry_ms_max: _,
+            running_max: _,
+            group_running_max: _,
+            starts_max: _,
+            starts_per_ms: _,
+            keep_ms: _,
+            keep_tasks: _,
+        } => 3,
     }
 }
 
@@ -208,6 +236,21 @@ mod tests {
             }),
             Request::QueueStats { namespace, queue },
         ]
+    }
+
+    #[test]
+    fn queue_settings_need_the_level_of_the_newest_one_that_is_set() {
+        let level = |ordered, max_length, max_bytes| {
+            of_settings(QueueRules {
+                ordered,
+                max_length,
+                max_bytes,
+                running_max: 1,
+                ..QueueRules::default()
+            })
+        };
+        assert_eq!((level(false, 0, 0), level(true, 0, 0)), (3, 5));
+        assert_eq!((level(true, 1, 0), level(false, 0, 1)), (6, 6));
     }
 
     #[test]

@@ -61,9 +61,10 @@ pub trait Door: Send + Sync + 'static {
     /// Serves a request, or returns an error, at `deadline` at the latest.
     fn call(&self, request: Request, deadline: Instant) -> BoxFuture<'_, Result<Response, Error>>;
 
-    /// Returns the feature level of the store. Nothing new starts at the first one.
-    fn feature_level(&self) -> u32 {
-        level::FIRST
+    /// Returns the feature level of the store, or a retryable error until the member has applied its log: before that,
+    /// it knows only a level that the store may have left long ago.
+    fn feature_level(&self) -> Result<u32, Error> {
+        Ok(level::FIRST)
     }
 
     /// Returns who may do what, as the member has applied it. Without anything, everybody may do everything.
@@ -196,6 +197,16 @@ impl Service {
         self.claims.parked() + self.waits.waiting()
     }
 
+    fn check_ready(&self) -> Result<(), Error> {
+        match self.own.borrow().ready {
+            true => Ok(()),
+            false => Err(unavailable(
+                UnavailableCause::NotReady,
+                "the member has not caught up yet",
+            )),
+        }
+    }
+
     /// Serves a request that came from `origin`.
     pub async fn serve(
         &self,
@@ -215,7 +226,9 @@ impl Service {
         deadline: Instant,
     ) -> Result<Response, Error> {
         if matches!(request, Request::ListMembers) {
-            self.gate.admit(level::of_request(&request))?;
+            if let Err(inactive) = self.gate.admit(level::of_request(&request)) {
+                return self.check_ready().and(Err(inactive));
+            }
             // The answer is wanted most while something is wrong, so it needs neither a leader nor a ready member.
             return Ok(Response::Members(self.members(origin, deadline).await));
         }
@@ -223,12 +236,7 @@ impl Service {
             let unix_ms = clock::now_ms();
             return Ok(Response::Time { unix_ms });
         }
-        if !self.own.borrow().ready {
-            return Err(unavailable(
-                UnavailableCause::NotReady,
-                "the member has not caught up yet",
-            ));
-        }
+        self.check_ready()?;
         match (self.gate.admit(level::of_request(&request)), origin) {
             (Ok(()), _) => match (request, origin) {
                 (Request::Here(here), _) => Box::pin(self.here(here, deadline)).await,
@@ -253,8 +261,9 @@ impl Door for Service {
         Box::pin(self.serve(request, Origin::Client, deadline))
     }
 
-    fn feature_level(&self) -> u32 {
-        self.gate.level()
+    fn feature_level(&self) -> Result<u32, Error> {
+        self.check_ready()?;
+        Ok(self.gate.level())
     }
 
     fn rules(&self) -> Option<&Rules> {

@@ -883,3 +883,82 @@ async fn a_follower_answers_as_its_leader_does_at_every_level() {
         assert_eq!(claimed[0].task.payload, id);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_has_not_applied_its_log_never_reports_a_feature_as_inactive() {
+    use crate::Door;
+    let cluster = Cluster::start(1).await;
+    let member = cluster.member(cluster.serving_leader().await);
+    member.own.send_modify(|facts| facts.ready = false);
+    let deadline = Instant::now() + SOON;
+    let listed = member.above.call(Request::ListMembers, deadline).await;
+    for error in [member.above.feature_level().err(), listed.err()] {
+        let cause = UnavailableCause::NotReady;
+        assert!(
+            matches!(error, Some(Error::Unavailable { cause: found, .. }) if found == cause),
+            "{error:?}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_interrupted_queue_delete_keeps_the_pause_and_the_limits() {
+    use state::command::{RulesChange, SetRules};
+    let cluster = Cluster::start(1).await;
+    let leader = cluster.serving_leader().await;
+    let settings = v1::QueueRules {
+        running_max: 1,
+        ..Default::default()
+    };
+    let set = |change| {
+        let (namespace, queue) = (name("n"), name("q"));
+        Command::SetRules(SetRules {
+            namespace,
+            queue,
+            change,
+        })
+    };
+    let ids: Vec<String> = (0..=limits::TICK_ITEMS_MAX)
+        .map(|n| n.to_string())
+        .collect();
+    let creates = ids
+        .chunks(BATCH_ITEMS_MAX)
+        .map(|ids| create_with(ids, 1_000, b""));
+    let setup = [
+        Command::SetLevel(state::FEATURE_LEVEL),
+        set(RulesChange::Rules(state::encoded::Encoded(settings))),
+        set(RulesChange::Paused(true)),
+    ];
+    for command in setup.into_iter().chain(creates) {
+        cluster.ask(leader, Request::Write(command)).await.unwrap();
+    }
+    let member = cluster.member(leader);
+    let delete = Request::DeleteQueue {
+        namespace: name("n"),
+        queue: name("q"),
+        with_tasks: true,
+    };
+    let queue = || {
+        member
+            .store
+            .read(|state| state.queue(&name("n"), &name("q"), 0))
+    };
+
+    // The deadline leaves time for one entry at most, and one entry cannot delete all tasks.
+    let deadline = Instant::now() + crate::writes::ACT_MARGIN;
+    let response = member
+        .above
+        .serve(delete.clone(), Origin::Client, deadline)
+        .await;
+    if let Ok(Response::Outcome(Outcome::Queue(Ok(left)))) = response {
+        assert_eq!(left.0.stats.unwrap().available, 1);
+    }
+    assert_eq!((queue().paused, queue().rules), (true, Some(settings)));
+
+    cluster.ask(leader, delete).await.unwrap();
+    assert_eq!(
+        (queue().paused, queue().rules),
+        (false, Some(Default::default()))
+    );
+    assert_eq!(member.store.read(|state| state.task_rows()), 0);
+}

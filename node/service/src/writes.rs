@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use tokio::sync::oneshot::error::RecvError;
 
+use super::clock::now_ms;
 use super::leading::called;
 use super::proposer::{RETRY_AFTER, Receiver};
 use super::request::{Error, Response};
@@ -22,7 +23,7 @@ use state::id::Name;
 /// Time that must be left to commit a command once its turn has come.
 const COMMIT_MARGIN: Duration = Duration::from_secs(1);
 /// Time that must be left for one more entry of an action on many tasks.
-const ACT_MARGIN: Duration = Duration::from_secs(2);
+pub(super) const ACT_MARGIN: Duration = Duration::from_secs(2);
 /// How long the facts that a member last reported about its disk are used.
 const FACTS_BELIEVED_FOR: Duration = Duration::from_secs(5);
 
@@ -121,7 +122,8 @@ impl Service {
         })
     }
 
-    /// Deletes a queue: its tasks first, in several entries if they are many, and then its rules.
+    /// Deletes a queue: its tasks first, in several entries if there are many, and then its settings. If the deletion is
+    /// interrupted, the queue stays paused and limited, and is returned with the tasks that are left.
     pub(super) async fn delete_queue(
         &self,
         (namespace, queue): (&Name, &Name),
@@ -152,7 +154,19 @@ impl Service {
             target: Target::Filter(filter),
             action: Action::Delete,
         };
-        self.act(delete, None, deadline).await?;
+        let deleted = self.act(delete, None, deadline).await?;
+        if !matches!(
+            deleted,
+            Outcome::ActedOnAll {
+                next_after_seq: 0,
+                ..
+            }
+        ) {
+            let left = self
+                .state
+                .read(|state| state.queue(namespace, queue, now_ms()));
+            return Ok(Outcome::Queue(Ok(Encoded(left))));
+        }
         let set = |change| {
             Command::SetRules(SetRules {
                 namespace: namespace.clone(),
@@ -161,8 +175,10 @@ impl Service {
             })
         };
         let no_rules = set(RulesChange::Rules(Encoded::default()));
-        self.write(&no_rules, deadline).await?;
-        self.write(&set(RulesChange::Paused(false)), deadline).await
+        match self.write(&no_rules, deadline).await? {
+            Outcome::Queue(Ok(_)) => self.write(&set(RulesChange::Paused(false)), deadline).await,
+            rejected => Ok(rejected),
+        }
     }
 
     /// Proposes an internal command, never a client's, and waits for its outcome.

@@ -28,6 +28,32 @@ fn named(view: &ListedQueue) -> [(&str, &str); 2] {
     ]
 }
 
+/// Reads a gauge from a queue. `None` omits the series.
+type Reading = fn(&ListedQueue) -> Option<u64>;
+
+const GAUGES: [(&str, &str, Reading); 4] = [
+    (
+        "queue_oldest_available_seconds",
+        "Age of a queue's oldest task that is waiting for a worker; leader only",
+        |queue| Some(queue.stats?.oldest_available_ms / 1_000),
+    ),
+    (
+        "queue_unfinished_bytes",
+        "Payload size of a queue's unfinished tasks; leader only",
+        |queue| Some(queue.stats?.unfinished_bytes),
+    ),
+    (
+        "queue_max_length",
+        "A queue's limit on unfinished tasks, if it has one; leader only",
+        |queue| Some(queue.max_length).filter(|limit| *limit > 0),
+    ),
+    (
+        "queue_max_bytes",
+        "A queue's limit on the payload size of unfinished tasks, if it has one; leader only",
+        |queue| Some(queue.max_bytes).filter(|limit| *limit > 0),
+    ),
+];
+
 impl Collector for Queues {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
         let queues = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -50,12 +76,13 @@ impl Collector for Queues {
                 ConstGauge::new(count).encode(tasks.encode_family(&labels)?)?;
             }
         }
-        let name = "queue_oldest_available_seconds";
-        let help = "Age of the oldest task of a queue that waits for a worker; the leader has this";
-        let mut oldest = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        for view in queues.iter() {
-            let age = ConstGauge::new(view.stats.unwrap_or_default().oldest_available_ms / 1_000);
-            age.encode(oldest.encode_family(&named(view))?)?;
+        for (name, help, value) in GAUGES {
+            let mut gauge = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+            for view in queues.iter() {
+                if let Some(value) = value(view) {
+                    ConstGauge::new(value).encode(gauge.encode_family(&named(view))?)?;
+                }
+            }
         }
         let help = "What happened to the tasks of a queue; the leader has this";
         let mut events =
@@ -92,12 +119,14 @@ mod tests {
             available: 7,
             oldest_available_ms: 61_999,
             failed_total: 3,
+            unfinished_bytes: 70,
             ..QueueStatsResponse::default()
         };
         metrics.set_queues(vec![ListedQueue {
             namespace: "shop".into(),
             queue: "mail".into(),
             stats: Some(stats),
+            max_length: 10,
             ..ListedQueue::default()
         }]);
         let text = metrics.text();
@@ -106,11 +135,13 @@ mod tests {
             format!(r#"taskstore_queue_tasks{{{of_mail},state="available"}} 7"#),
             format!("taskstore_queue_oldest_available_seconds{{{of_mail}}} 61"),
             format!(r#"taskstore_queue_events_total{{{of_mail},event="failed"}} 3"#),
+            format!("taskstore_queue_unfinished_bytes{{{of_mail}}} 70"),
+            format!("taskstore_queue_max_length{{{of_mail}}} 10"),
         ] {
             assert!(text.lines().any(|found| found == line), "{line}:\n{text}");
         }
         let series = text.lines().filter(|line| line.contains(of_mail));
-        assert_eq!(series.count(), 11, "as limits.rs says");
+        assert_eq!(series.count(), 13, "a limit that is not set has no series");
         metrics.set_queues(Vec::new());
         assert!(!metrics.text().contains("taskstore_queue_"));
     }
