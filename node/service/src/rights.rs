@@ -2,11 +2,15 @@
 //! names a task or schedule by its id, or asks for a list, some queue of the namespace has to be covered here, and the
 //! state looks at the rest.
 
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+
 use super::request::{ChangesAfter, Here, Request};
-use state::access::{Access, Caller, Denial, Right, Scope};
+use state::access::{Access, Caller, Denial, Right, Scope, sqs};
 use state::command::{Command, Target};
 use state::id::Name;
-use state::record::command::{Condition, Held, Write};
+use state::record::command::{Condition, Effect, Held, Write};
 use state::record::effects::Subject;
 use state::schedule::command::Change;
 use state::schedule::row::queue_of;
@@ -21,12 +25,16 @@ pub fn admit(
     let mut needs = Needs {
         right,
         all: Vec::new(),
+        redrives: Vec::new(),
     };
     needs.of_request(&request);
     let mut is_covered = true;
     for (right, scope) in needs.all {
         is_covered &= access.covers(caller, right, &scope);
         access.check(caller, right, scope)?;
+    }
+    for redrive in needs.redrives {
+        redrive.check(access, caller)?;
     }
     Ok(match is_covered {
         true => request,
@@ -38,6 +46,70 @@ struct Needs {
     /// The right of the operation. The parts of a write have rights of their own.
     right: Right,
     all: Vec<(Right, Scope)>,
+    redrives: Vec<Redrive>,
+}
+
+/// An SQS `RedrivePolicy` that a request stores. Consumers later move messages with their own permissions, so the
+/// author of the policy must be allowed to see the source queue's messages and to add to the target queue.
+struct Redrive {
+    namespace: Name,
+    source: Name,
+    /// `None` if the record cannot be parsed here. The SQS API might still find a policy in it, with any target.
+    target: Option<Name>,
+}
+
+impl Redrive {
+    fn stored_by(namespace: &Name, effect: &Effect) -> Option<Redrive> {
+        #[derive(Deserialize)]
+        struct QueueRecord {
+            #[serde(default)]
+            attributes: BTreeMap<String, String>,
+        }
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Policy {
+            dead_letter_target_arn: String,
+        }
+        let target_of = |policy: &str| {
+            let policy: Policy = serde_json::from_str(policy).ok()?;
+            Name::parse(policy.dead_letter_target_arn.rsplit_once(':')?.1).ok()
+        };
+        let Effect::Put(put) = effect else {
+            return None;
+        };
+        let source = sqs::ATTRIBUTES.queue(&put.key)?;
+        let target = match serde_json::from_slice::<QueueRecord>(&put.value) {
+            Ok(record) => target_of(record.attributes.get("RedrivePolicy")?),
+            Err(_) => None,
+        };
+        Some(Redrive {
+            namespace: namespace.clone(),
+            source,
+            target,
+        })
+    }
+
+    fn check(self, access: &Access, caller: &Caller) -> Result<(), Box<Denial>> {
+        let queue = |name| Scope::Queue(self.namespace.clone(), name);
+        let any_queue = || Scope::Queues(Some(self.namespace.clone()), String::new());
+        let target = self.target.map_or_else(any_queue, queue);
+        for (rights, scope) in [
+            ([Right::Read, Right::Work], queue(self.source)),
+            ([Right::Create, Right::Manage], target),
+        ] {
+            if !rights
+                .iter()
+                .any(|right| access.covers(caller, *right, &scope))
+            {
+                return Err(Box::new(Denial {
+                    caller: caller.clone(),
+                    right: rights[0],
+                    scope,
+                }));
+            }
+        }
+        Ok(())
+    }
 }
 
 impl Needs {
@@ -178,6 +250,7 @@ impl Needs {
             }
         }
         for effect in &write.effects {
+            self.redrives.extend(Redrive::stored_by(namespace, effect));
             match effect.rule().subject() {
                 Subject::Record(key) => self.need(Right::Write, record(key)),
                 Subject::NewTask { queue, parent, .. } => {

@@ -4,6 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::pattern::Pattern;
+use super::range::KeyRange;
 use super::{Caller, Denial, Of, Right, Scope};
 use crate::State;
 use crate::command::{Command, Rejection};
@@ -144,17 +145,30 @@ impl State {
         }
     }
 
-    /// The patterns of keys with this prefix that a caller may read. Fails if the caller may read none.
+    /// The ranges of keys with this prefix that a caller may list and watch.
+    pub(crate) fn listable_keys(
+        &self,
+        caller: Option<&Caller>,
+        namespace: &Name,
+        prefix: &str,
+    ) -> Vec<KeyRange> {
+        match self.access().zip(caller) {
+            Some((row, caller)) => row.access.listable_keys(caller, namespace, prefix),
+            None => vec![KeyRange::prefix(prefix)],
+        }
+    }
+
+    /// Like `listable_keys`, but fails if no rule lets the caller read under this prefix.
     pub fn keys_for(
         &self,
         caller: Option<&Caller>,
         namespace: &Name,
         prefix: &str,
-    ) -> Result<Vec<Pattern>, Box<Denial>> {
+    ) -> Result<Vec<KeyRange>, Box<Denial>> {
         if let Some(caller) = caller {
             let scope = Scope::Records(namespace.clone(), prefix.to_owned());
             self.check_right(caller, Right::Read, scope)?;
         }
-        Ok(self.readable(caller, namespace, Of::Records, prefix))
+        Ok(self.listable_keys(caller, namespace, prefix))
     }
 }

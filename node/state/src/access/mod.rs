@@ -9,8 +9,10 @@
 
 pub mod guard;
 pub mod pattern;
+pub mod range;
 pub mod read;
 pub mod row;
+pub mod sqs;
 #[cfg(test)]
 mod tests;
 
@@ -18,6 +20,8 @@ use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use self::pattern::{Pattern, disjoint};
+use self::range::{KeyRange, merge};
+use self::sqs::RecordKind;
 use crate::id::{Key, Name};
 
 /// A right that a rule can give. Persisted, so variants are only ever appended.
@@ -150,7 +154,12 @@ impl Access {
         };
         match scope {
             Scope::Queue(namespace, queue) => covers(namespace, Of::Queues, queue.as_str()),
-            Scope::Record(namespace, key) => covers(namespace, Of::Records, key.as_str()),
+            Scope::Record(namespace, key) => match RecordKind::of(key) {
+                None => covers(namespace, Of::Records, key.as_str()),
+                Some(kind) => self
+                    .queue_patterns(caller, kind.queue_rights(right), namespace)
+                    .any(|queues| kind.keys(queues).covers(key.as_str())),
+            },
             Scope::Queues(Some(namespace), prefix) => {
                 let common = self.common(caller, right, namespace, Of::Queues, prefix);
                 !common.is_empty()
@@ -164,7 +173,11 @@ impl Access {
             }
             Scope::Records(namespace, prefix) => {
                 let common = self.common(caller, right, namespace, Of::Records, prefix);
+                // Without a `keys` rule, a caller can only list or watch its SQS records, and has to ask for them.
                 !common.is_empty()
+                    || right == Right::Read
+                        && prefix.starts_with(sqs::PREFIX)
+                        && !self.listable_keys(caller, namespace, prefix).is_empty()
             }
             Scope::Store => self.granting(caller, right).next().is_some(),
         }
@@ -172,14 +185,44 @@ impl Access {
 
     /// Returns the denial if the caller lacks the right.
     pub fn check(&self, caller: &Caller, right: Right, scope: Scope) -> Result<(), Box<Denial>> {
-        match self.may(caller, right, &scope) {
-            true => Ok(()),
-            false => Err(Box::new(Denial {
-                caller: caller.clone(),
-                right,
-                scope,
-            })),
+        if self.may(caller, right, &scope) {
+            return Ok(());
         }
+        let (right, scope) = queue_permission(right, &scope).unwrap_or((right, scope));
+        Err(Box::new(Denial {
+            caller: caller.clone(),
+            right,
+            scope,
+        }))
+    }
+
+    /// The patterns of the queues on which the caller has at least one of these permissions.
+    fn queue_patterns<'a>(
+        &'a self,
+        caller: &'a Caller,
+        rights: &'a [Right],
+        namespace: &'a Name,
+    ) -> impl Iterator<Item = &'a Pattern> {
+        let rules = rights
+            .iter()
+            .flat_map(|right| self.granting(caller, *right));
+        let rules = rules.filter(|rule| rule.namespaces.contains(namespace));
+        rules.flat_map(|rule| rule.patterns(Of::Queues))
+    }
+
+    /// The keys with this prefix that the caller may list and watch, as sorted, disjoint ranges.
+    pub fn listable_keys(&self, caller: &Caller, namespace: &Name, prefix: &str) -> Vec<KeyRange> {
+        let granted = self.common(caller, Right::Read, namespace, Of::Records, prefix);
+        let mut ranges: Vec<_> = granted.into_iter().map(KeyRange::from).collect();
+        let wanted = Pattern::prefix(prefix);
+        for kind in sqs::KINDS {
+            let reserved = KeyRange::prefix(kind.prefix);
+            let others = ranges.into_iter().flat_map(|keys| keys.without(&reserved));
+            let queues = self.queue_patterns(caller, kind.list, namespace);
+            let own = queues.filter_map(|queues| kind.keys(queues).common(&wanted));
+            ranges = others.chain(own.map(KeyRange::from)).collect();
+        }
+        merge(ranges)
     }
 
     /// The names with this prefix that the caller's rules cover, as patterns in the order of
@@ -201,15 +244,27 @@ impl Access {
 
     /// Whether the right covers all names of a scope, so that no single one has to be looked at.
     pub fn covers(&self, caller: &Caller, right: Right, scope: &Scope) -> bool {
-        let (namespace, of, prefix) = match scope {
-            Scope::Queues(Some(namespace), prefix) => (namespace, Of::Queues, prefix),
-            Scope::Records(namespace, prefix) => (namespace, Of::Records, prefix),
-            Scope::Queues(None, _) => return false,
-            Scope::Queue(..) | Scope::Record(..) | Scope::Store => {
-                return self.may(caller, right, scope);
+        match scope {
+            Scope::Queues(Some(namespace), prefix) => {
+                let common = self.common(caller, right, namespace, Of::Queues, prefix);
+                common == [Pattern::prefix(prefix)]
             }
-        };
-        let common = self.common(caller, right, namespace, of, prefix);
-        common == [Pattern::prefix(prefix)]
+            Scope::Records(namespace, prefix) => {
+                right == Right::Read
+                    && self.listable_keys(caller, namespace, prefix) == [KeyRange::prefix(prefix)]
+            }
+            Scope::Queues(None, _) => false,
+            Scope::Queue(..) | Scope::Record(..) | Scope::Store => self.may(caller, right, scope),
+        }
     }
+}
+
+/// Returns the queue permission that would give access to an SQS record, so that a denial names what to grant.
+fn queue_permission(right: Right, scope: &Scope) -> Option<(Right, Scope)> {
+    let Scope::Record(namespace, key) = scope else {
+        return None;
+    };
+    let kind = RecordKind::of(key)?;
+    let queue = Scope::Queue(namespace.clone(), kind.queue(key)?);
+    Some((*kind.queue_rights(right).first()?, queue))
 }

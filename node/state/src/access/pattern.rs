@@ -40,6 +40,13 @@ impl Pattern {
         }
     }
 
+    pub(super) fn exact(text: &str) -> Pattern {
+        Pattern {
+            text: text.to_owned(),
+            is_exact: true,
+        }
+    }
+
     /// The text without the star.
     pub fn text(&self) -> &str {
         &self.text

@@ -1,6 +1,7 @@
 //! Tables of who may do what.
 
 mod lists;
+mod sqs;
 
 use bytes::Bytes;
 

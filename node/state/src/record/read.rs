@@ -1,6 +1,5 @@
 //! Reads records and their changes.
 
-use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -8,8 +7,8 @@ use bytes::Bytes;
 use super::command::{Change, Changes, Compacted, Record};
 use super::row::RecordRow;
 use crate::State;
-use crate::access::pattern::Pattern;
-use crate::access::{Caller, Of};
+use crate::access::Caller;
+use crate::access::range::KeyRange;
 use crate::clocks::DelayTime;
 use crate::id::{Key, Name, Token};
 use crate::numbers::NamespaceId;
@@ -47,12 +46,12 @@ impl State {
         let Some(number) = self.index.namespace(namespace) else {
             return (Vec::new(), None);
         };
-        let mut wanted = self.readable(caller, namespace, Of::Records, prefix);
+        let mut wanted = self.listable_keys(caller, namespace, prefix);
         if descending {
             wanted.reverse();
         }
         let rows = wanted.iter().flat_map(|wanted| {
-            let mut keys = keys_of(wanted);
+            let mut keys = wanted.clone();
             match after {
                 Some(after) if descending => keys.end = keys.end.min(after.as_str().into()),
                 Some(after) => keys.start = keys.start.max(behind(after.as_str())),
@@ -87,12 +86,12 @@ impl State {
         (records, None)
     }
 
-    /// The changes of keys with one of these patterns after a revision, and in this revision after `after_key`, if
+    /// The changes of keys in one of these ranges after a revision, and in this revision after `after_key`, if
     /// that is given. A page may be short, even empty, while there are `more`. One change is given whatever its size.
     pub fn changes_of(
         &self,
         namespace: &Name,
-        wanted: &[Pattern],
+        wanted: &[KeyRange],
         (after_revision, after_key): (u64, Option<&str>),
         changes_max: usize,
         bytes_max: usize,
@@ -191,20 +190,6 @@ impl State {
 pub(crate) fn answer_bytes(row: &RecordRow) -> usize {
     let holder = row.lease.as_ref().map_or(0, |lease| lease.holder.len());
     RECORD_BYTES_BESIDE + row.bytes() as usize + holder
-}
-
-/// The keys that a pattern covers: no byte of UTF-8 is 255, so one more than the last byte ends those with a prefix.
-fn keys_of(pattern: &Pattern) -> Range<Vec<u8>> {
-    let first = pattern.text().as_bytes().to_vec();
-    if pattern.is_exact() {
-        return first..behind(pattern.text());
-    }
-    let mut end = first.clone();
-    match end.last_mut() {
-        Some(last) => *last += 1,
-        None => end.push(u8::MAX),
-    }
-    first..end
 }
 
 /// The first key after this one.

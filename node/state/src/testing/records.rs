@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::{World, name};
-use crate::access::pattern::Pattern;
+use crate::access::range::KeyRange;
 use crate::command::{Command, Outcome};
 use crate::id::{Key, Name, Token};
 use crate::record::command::{
@@ -131,7 +131,7 @@ impl State {
         changes_max: usize,
         bytes_max: usize,
     ) -> Result<Changes, Compacted> {
-        let wanted = [Pattern::prefix(prefix)];
+        let wanted = [KeyRange::prefix(prefix)];
         let place = (after_revision, after_key);
         self.changes_of(namespace, &wanted, place, changes_max, bytes_max)
     }

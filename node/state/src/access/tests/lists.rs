@@ -66,7 +66,7 @@ fn a_page_of_changes_ends_with_no_key_that_is_hidden() {
     }
     world.done(vec![put("sessions/a", "v"), put("sessions/b", "v")]);
     let (ns, web) = (name("ns"), token("web"));
-    let wanted = world.state.readable(Some(&web), &ns, Of::Records, "");
+    let wanted = world.state.listable_keys(Some(&web), &ns, "");
     let (mut told, mut place) = (Vec::new(), (0, None));
     loop {
         let (revision, key) = &place;
