@@ -1,27 +1,28 @@
 //! Checks single fields of what callers ask for. Each error names the field and its limit.
 
+use crate::model::{Key, Malformed, Name, TaskId};
+use limits::NOT_BEFORE_AHEAD_MS_MAX;
+
 #[rustfmt::skip]
 #[allow(unused_variables)]
 mod v1;
 
-use crate::id::{Key, Malformed, Name, TaskId};
-use limits::NOT_BEFORE_AHEAD_MS_MAX;
-
 /// A time before March 1973 is a mistake: seconds were given, or a duration.
 const TIME_MS_MIN: u64 = 100_000_000_000;
+
 /// The mark where a text was shortened.
 const CUT: &str = "\n[…]\n";
 
-/// The place of a message in a request, which errors name. An empty name of a field stands for the message itself.
+/// The fields of the request itself.
+pub const REQUEST: Fields = Fields::Request;
+
+/// The place of a message in a request, which errors name. An empty name of a field state_now for the message itself.
 #[derive(Debug, Clone, Copy)]
 pub enum Fields {
     Request,
     Member(&'static str),
     Item(&'static str, usize),
 }
-
-/// The fields of the request itself.
-pub const REQUEST: Fields = Fields::Request;
 
 /// A message whose fields have bounds in the `.proto` files.
 pub trait Bounded {
@@ -150,7 +151,7 @@ impl Fields {
         }
     }
 
-    /// Checks a time since 1970. 0 is accepted and stands for now, and so does every time of the last decades.
+    /// Checks a time since 1970. 0 is accepted and state_now for now, and so does every time of the last decades.
     pub fn time_ms(self, name: &str, value: u64, now_ms: u64) -> Result<(), Invalid> {
         if value == 0 || value >= TIME_MS_MIN {
             let latest_ms = now_ms.saturating_add(NOT_BEFORE_AHEAD_MS_MAX);
@@ -164,7 +165,7 @@ impl Fields {
         Err(self.invalid(name, bound))
     }
 
-    /// Checks a number for which 0 stands for a default.
+    /// Checks a number for which 0 state_now for a default.
     fn within(self, name: &str, value: u64, min: u64, max: u64) -> Result<(), Invalid> {
         if value == 0 || (min..=max).contains(&value) {
             return Ok(());

@@ -2,18 +2,16 @@
 
 use hashbrown::HashTable;
 
-use crate::record::index::RecordIndex;
-use crate::record::row::RecordRow;
-use crate::task::ids::Ids;
-use crate::task::index::Index;
+use crate::index::{RecordIndex, TaskIdIndex, TaskIndex};
+use crate::model::RecordRow;
 
-impl<S> Ids<S> {
+impl<S> TaskIdIndex<S> {
     pub fn len(&self) -> usize {
         self.shards.iter().map(HashTable::len).sum()
     }
 }
 
-impl Index {
+impl TaskIndex {
     /// Everything but the hash maps, to compare with an index that was rebuilt.
     pub fn facts(&self) -> impl PartialEq + std::fmt::Debug + use<> {
         let queues: Vec<_> = self
@@ -62,10 +60,10 @@ impl RecordIndex {
     /// Everything that is rebuilt, to compare.
     pub fn facts(&self) -> impl PartialEq + std::fmt::Debug + use<> {
         let changes: Vec<RecordRow> = self.changes.iter().map(|row| (**row).clone()).collect();
-        let marks: Vec<u64> = self.marks.iter().map(|row| row.revision).collect();
+        let tombstones: Vec<u64> = self.tombstones.iter().map(|row| row.revision).collect();
         let ends: Vec<String> = self.ends.iter().map(|row| row.key().into()).collect();
         let leases: Vec<String> = self.leases.iter().map(|row| row.key().into()).collect();
-        let sums = (self.bytes, self.marks_bytes, self.remembered.bytes());
-        (changes, marks, ends, leases, sums)
+        let sums = (self.bytes, self.tombstone_bytes, self.remembered.bytes());
+        (changes, tombstones, ends, leases, sums)
     }
 }

@@ -5,16 +5,17 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use taskstore_api::v1;
 
-use crate::command::{
-    Act, Action, Claim, Claimed, Command, Create, CreateTasks, Created, Creation, Entry, Extend,
-    Lease, NewTask, Outcome, Rejection, Settle, SettleAction, Settled, Target, Unique,
+use crate::State;
+use crate::commands::{
+    Action, Claim, Claimed, Command, Created, Entry, Extend, Lease, Outcome, Settle, SettleAction,
+    Settled, Target, TaskAction,
 };
-use crate::id::{Name, TaskId, Token};
-use crate::load::Loader;
-use crate::numbers::Seq;
-use crate::old::answers::TaskView;
-use crate::task::settle::BackOff;
-use crate::{At, Bounds, PayloadEffect, State};
+use crate::legacy::{LegacyCreate, LegacyTask};
+use crate::model::{
+    BackOff, CreateTasks, Creation, Limits, LogPosition, Name, NewTask, Rejection, Seq, TaskId,
+    Token, UniqueKey,
+};
+use crate::store::{Loader, PayloadEffect};
 
 mod facts;
 pub mod golden;
@@ -37,7 +38,7 @@ pub fn task(text: &str) -> NewTask {
         not_before_ms: 0,
         lease_ms: 30_000,
         attempts_max: 3,
-        payload_hash: crate::hash::of_payload(text.as_bytes()),
+        payload_hash: crate::model::payload_hash(text.as_bytes()),
         payload: Bytes::from(text.to_owned()),
     }
 }
@@ -123,10 +124,10 @@ pub const START_MS: u64 = 1_700_000_000_000;
 impl World {
     #[allow(clippy::new_without_default, reason = "a test says World::new()")]
     pub fn new() -> World {
-        World::with(Bounds::default())
+        World::with(Limits::default())
     }
 
-    pub fn with(bounds: Bounds) -> World {
+    pub fn with(bounds: Limits) -> World {
         World {
             state: State::with_bounds(bounds),
             payloads: BTreeMap::new(),
@@ -138,11 +139,11 @@ impl World {
     }
 
     /// A world with the rules of feature level 2.
-    pub fn at_level_2(bounds: Bounds) -> World {
+    pub fn at_level_2(bounds: Limits) -> World {
         World::at_level(2, bounds)
     }
 
-    pub fn at_level(level: u32, bounds: Bounds) -> World {
+    pub fn at_level(level: u32, bounds: Limits) -> World {
         let mut world = World::with(bounds);
         assert_eq!(world.one(Command::SetLevel(level)), Outcome::Done);
         world
@@ -150,7 +151,7 @@ impl World {
 
     pub fn apply(&mut self, commands: Vec<Command>) -> Vec<Outcome> {
         self.index += 1;
-        let at = At::new(self.incarnation, self.index);
+        let at = LogPosition::new(self.incarnation, self.index);
         let entry = Entry {
             lease_time_ms: self.lease_time_ms,
             wall_time_ms: self.wall_time_ms,
@@ -188,7 +189,7 @@ impl World {
     }
 
     pub fn create(&mut self, queue: &str, tasks: Vec<NewTask>) -> Vec<Result<Created, Rejection>> {
-        match self.one(Command::Create(Create {
+        match self.one(Command::Create(LegacyCreate {
             namespace: name("ns"),
             queue: name(queue),
             tasks,
@@ -198,7 +199,7 @@ impl World {
         }
     }
 
-    pub fn create_unique(&mut self, text: &str, unique: Unique) -> Result<Created, Rejection> {
+    pub fn create_unique(&mut self, text: &str, unique: UniqueKey) -> Result<Created, Rejection> {
         let create = CreateTasks {
             namespace: name("ns"),
             queue: name("q"),
@@ -210,14 +211,14 @@ impl World {
         }
     }
 
-    pub fn claim(&mut self, claim: Claim) -> Vec<Claimed<TaskView>> {
+    pub fn claim(&mut self, claim: Claim) -> Vec<Claimed<LegacyTask>> {
         match self.one(Command::Claim(claim)) {
             Outcome::Claimed(tasks) => {
                 let shown = tasks
                     .iter()
-                    .map(|one| self.state.show_claimed(one).expect("it runs"));
+                    .map(|one| self.state.view_claimed(one).expect("it runs"));
                 shown
-                    .map(|one| one.with(|mut task| TaskView::take(&mut task)))
+                    .map(|one| one.with(|mut task| LegacyTask::take(&mut task)))
                     .collect()
             }
             other => panic!("{other:?}"),
@@ -255,7 +256,7 @@ impl World {
 
     pub fn act(&mut self, text: &str, action: Action) -> Result<Settled, Rejection> {
         let (namespace, target) = (name("ns"), Target::Ids(vec![id(text)]));
-        let act = Act {
+        let act = TaskAction {
             namespace,
             target,
             action,
@@ -267,8 +268,10 @@ impl World {
     }
 
     /// The fields of level 1 of a task, with the types of the state.
-    pub fn get(&self, text: &str) -> Option<TaskView> {
-        Some(TaskView::take(&mut self.state.get(&name("ns"), &id(text))?))
+    pub fn get(&self, text: &str) -> Option<LegacyTask> {
+        Some(LegacyTask::take(
+            &mut self.state.get(&name("ns"), &id(text))?,
+        ))
     }
 
     /// The message of a task that is there.

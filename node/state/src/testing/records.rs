@@ -3,16 +3,14 @@
 use bytes::Bytes;
 
 use super::{World, name};
-use crate::access::range::KeyRange;
-use crate::command::{Command, Outcome};
-use crate::id::{Key, Name, Token};
-use crate::record::command::{
-    Changes, Compacted, Condition, Effect, Held, Record, Refused, Write, Written,
+use crate::State;
+use crate::commands::{
+    Acquire, Add, Command, Condition, Delete, Effect, HeldLease, Outcome, Put, Write, WriteResult,
 };
-use crate::record::effects::{Acquire, Add, Delete, Put};
-use crate::{Bounds, State};
+use crate::model::{Key, KeyRange, Limits, Name, Token, WriteRejection};
+use crate::query::{Compacted, Record, RecordChanges};
 
-pub type Answer = Result<Written, Refused>;
+pub type Answer = Result<WriteResult, WriteRejection>;
 
 pub fn key(text: &str) -> Key {
     Key::parse(text).expect("tests use good keys")
@@ -59,8 +57,8 @@ pub fn is_at(text: &str, revision: u64) -> Condition {
     }
 }
 
-pub fn held(text: &str, token: u64) -> Held {
-    Held::Record {
+pub fn held(text: &str, token: u64) -> HeldLease {
+    HeldLease::Record {
         key: key(text),
         token: Token(token),
     }
@@ -71,7 +69,7 @@ pub fn write(request_id: &str, conditions: Vec<Condition>, effects: Vec<Effect>)
     Write {
         namespace: name("ns"),
         request_id: request_id.into(),
-        body_hash: crate::hash::of_payload(body.as_bytes()),
+        body_hash: crate::model::payload_hash(body.as_bytes()),
         conditions,
         effects,
         waits: false,
@@ -81,10 +79,10 @@ pub fn write(request_id: &str, conditions: Vec<Condition>, effects: Vec<Effect>)
 impl World {
     /// At the feature level at which records start.
     pub fn of_records() -> World {
-        World::of_records_with(Bounds::default())
+        World::of_records_with(Limits::default())
     }
 
-    pub fn of_records_with(bounds: Bounds) -> World {
+    pub fn of_records_with(bounds: Limits) -> World {
         let mut world = World::with(bounds);
         world.apply(vec![Command::SetLevel(2)]);
         world
@@ -130,7 +128,7 @@ impl State {
         after_key: Option<&str>,
         changes_max: usize,
         bytes_max: usize,
-    ) -> Result<Changes, Compacted> {
+    ) -> Result<RecordChanges, Compacted> {
         let wanted = [KeyRange::prefix(prefix)];
         let place = (after_revision, after_key);
         self.changes_of(namespace, &wanted, place, changes_max, bytes_max)

@@ -1,11 +1,12 @@
 //! Cancel and delete: a task does not run any more, whoever has it. And all that to many tasks at once.
 
-use super::super::command::{Filter, Rejection, TaskState};
 use super::*;
-use crate::command::Selection;
+use crate::commands::TaskFilter;
+use crate::model::{Rejection, TaskState};
+use crate::query::Selection;
 
 fn running() -> (World, Token) {
-    let mut world = World::at_level_2(Bounds::default());
+    let mut world = World::at_level_2(Limits::default());
     world.create("q", vec![task("a")]).remove(0).expect("room");
     let token = world.claim(claim_of(&["q"], "c", 1)).remove(0).token;
     (world, token)
@@ -14,9 +15,9 @@ fn running() -> (World, Token) {
 #[test]
 fn the_worker_of_a_cancelled_task_learns_it_with_its_next_extend_and_settles_nothing() {
     let (mut world, token) = running();
-    let stands = world.act("a", Action::Cancel).expect("cancelled");
-    assert_eq!(stands.state, TaskState::Cancelled);
-    assert_eq!(world.act("a", Action::Cancel), Ok(stands), "sent again");
+    let state_now = world.act("a", Action::Cancel).expect("cancelled");
+    assert_eq!(state_now.state, TaskState::Cancelled);
+    assert_eq!(world.act("a", Action::Cancel), Ok(state_now), "sent again");
     let lost = Rejection::LeaseLost { id: id("a") };
     assert_eq!(world.extend("a", token, 0), Err(lost.clone()));
     for action in [complete(), fail(), SettleAction::Release] {
@@ -26,7 +27,7 @@ fn the_worker_of_a_cancelled_task_learns_it_with_its_next_extend_and_settles_not
     assert!(world.claim(claim_of(&["q"], "d", 1)).is_empty());
     let again = world.create("q", vec![task("a")]).remove(0);
     let state = TaskState::Cancelled;
-    assert_eq!(again, Err(Rejection::GivenUp { id: id("a"), state }));
+    assert_eq!(again, Err(Rejection::AlreadyEnded { id: id("a"), state }));
     world.check();
 }
 
@@ -68,14 +69,14 @@ fn the_id_of_a_deleted_task_is_free_and_its_worker_has_nothing() {
     world.check();
 }
 
-fn act_on_all(world: &mut World, filter: Filter, action: Action) -> Vec<u64> {
+fn act_on_all(world: &mut World, filter: TaskFilter, action: Action) -> Vec<u64> {
     let (mut after_seq, mut counts) = (0, Vec::new());
     loop {
-        let filter = Filter {
+        let filter = TaskFilter {
             after_seq,
             ..filter.clone()
         };
-        let act = Act {
+        let act = TaskAction {
             namespace: name("ns"),
             target: Target::Filter(filter),
             action,
@@ -98,9 +99,9 @@ fn act_on_all(world: &mut World, filter: Filter, action: Action) -> Vec<u64> {
 
 #[test]
 fn all_failures_of_a_day_run_again_so_many_in_one_entry() {
-    let mut world = World::at_level_2(Bounds {
+    let mut world = World::at_level_2(Limits {
         tick_items_max: 2,
-        ..Bounds::default()
+        ..Limits::default()
     });
     let day_ms = 24 * 3_600_000;
     for n in 0..9 {
@@ -118,7 +119,7 @@ fn all_failures_of_a_day_run_again_so_many_in_one_entry() {
             world.pass(day_ms / 2);
         }
     }
-    let failures = Filter {
+    let failures = TaskFilter {
         queue: name("q"),
         selection: Selection::of_states([TaskState::Discarded]),
         kind: "mail".into(),
@@ -130,13 +131,13 @@ fn all_failures_of_a_day_run_again_so_many_in_one_entry() {
     let counts = act_on_all(&mut world, failures.clone(), Action::Run);
     assert_eq!(counts, [2, 2, 0]);
     assert_eq!(act_on_all(&mut world, failures.clone(), Action::Run), [0]);
-    let first = Filter {
+    let first = TaskFilter {
         finished_from_ms: 0,
         finished_before_ms: START_MS + 1,
         ..failures.clone()
     };
     assert_eq!(act_on_all(&mut world, first, Action::Delete), [2, 1]);
-    let all = Filter {
+    let all = TaskFilter {
         selection: Selection::default(),
         kind: String::new(),
         finished_from_ms: 0,
@@ -153,11 +154,11 @@ fn all_failures_of_a_day_run_again_so_many_in_one_entry() {
 /// Both leases would have the token of the entry.
 #[test]
 fn a_task_is_leased_once_in_an_entry() {
-    let mut world = World::at_level_2(Bounds::default());
+    let mut world = World::at_level_2(Limits::default());
     world.create("q", vec![task("a")]).remove(0).expect("room");
     let claim = |claim_id| Command::Claim(claim_of(&["q"], claim_id, 1));
     let act = |action| {
-        Command::Act(Act {
+        Command::Act(TaskAction {
             namespace: name("ns"),
             target: Target::Ids(vec![id("a")]),
             action,

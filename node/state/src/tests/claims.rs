@@ -3,7 +3,7 @@
 use super::*;
 use limits::{ANSWER_BYTES_MAX, BATCH_ITEMS_MAX, CLAIM_BYTES_MAX, ERROR_BYTES_MAX};
 
-fn ids(claimed: &[Claimed<TaskView>]) -> Vec<String> {
+fn ids(claimed: &[Claimed<LegacyTask>]) -> Vec<String> {
     claimed
         .iter()
         .map(|claimed| claimed.task.id.to_string())
@@ -155,15 +155,15 @@ fn tokens_of_a_task_only_grow_also_with_a_new_incarnation() {
 fn queues_that_got_a_task_are_told_once() {
     let mut world = World::new();
     world.create("q", vec![task("a"), task("b")]);
-    assert_eq!(world.state.take_gained(), [(name("ns"), name("q"))]);
+    assert_eq!(world.state.take_ready_queues(), [(name("ns"), name("q"))]);
     world.tick();
-    assert!(world.state.take_gained().is_empty());
+    assert!(world.state.take_ready_queues().is_empty());
     let token = world.claim(claim_of(&["q"], "c", 1)).remove(0).token;
-    assert!(world.state.take_gained().is_empty());
+    assert!(world.state.take_ready_queues().is_empty());
     world
         .settle("a", token, SettleAction::Release)
         .expect("released");
-    assert_eq!(world.state.take_gained(), [(name("ns"), name("q"))]);
+    assert_eq!(world.state.take_ready_queues(), [(name("ns"), name("q"))]);
 }
 
 #[test]
@@ -200,7 +200,7 @@ fn a_claim_takes_no_more_than_an_answer_holds_with_its_texts() {
 #[test]
 fn a_task_that_comes_back_stands_behind_those_that_wait() {
     for (level, next) in [(4, "t1"), (5, "t2")] {
-        let mut world = World::at_level(level, Bounds::default());
+        let mut world = World::at_level(level, Limits::default());
         world.create("q", vec![task("t1"), task("t2")]);
         world.pass(1_000);
         let first = world.claim(claim_of(&["q"], "c1", 1)).remove(0);
@@ -215,28 +215,28 @@ fn a_task_that_comes_back_stands_behind_those_that_wait() {
 
 #[test]
 fn old_tasks_that_run_again_and_times_that_are_past_do_not_overtake() {
-    let mut world = World::at_level(5, Bounds::default());
+    let mut world = World::at_level(5, Limits::default());
     world.create("q", vec![task("old")]);
     world.act("old", Action::Cancel).expect("it waits");
     world.pass(60_000);
-    let past = NewTask {
+    let history = NewTask {
         not_before_ms: world.wall_time_ms - 50_000,
         ..task("past")
     };
-    world.create("q", vec![task("waits"), past.clone()]);
+    world.create("q", vec![task("waits"), history.clone()]);
     world.pass(1_000);
     world.act("old", Action::Run).expect("it was cancelled");
     world.check();
     let claimed = world.claim(claim_of(&["q"], "c1", 9));
     let ids: Vec<String> = claimed.iter().map(|one| one.task.id.to_string()).collect();
     assert_eq!(ids, ["waits", "past", "old"]);
-    let again = world.create("q", vec![past]).remove(0);
+    let again = world.create("q", vec![history]).remove(0);
     assert!(again.expect("the same task").existed);
 }
 
 #[test]
 fn an_extend_without_a_length_gives_as_much_as_the_claim() {
-    let mut world = World::at_level(5, Bounds::default());
+    let mut world = World::at_level(5, Limits::default());
     world.create("q", vec![task("t1")]);
     let claim = Claim {
         lease_ms: 600_000,
@@ -251,15 +251,15 @@ fn an_extend_without_a_length_gives_as_much_as_the_claim() {
 
 #[test]
 fn a_task_whose_lease_has_ended_since_its_claim_is_not_shown_to_the_worker() {
-    let mut world = World::at_level_2(Bounds::default());
+    let mut world = World::at_level_2(Limits::default());
     world.create("q", vec![task("a")]);
     let Outcome::Claimed(first) = world.one(Command::Claim(claim_of(&["q"], "c", 1))) else {
         panic!("a claim has another outcome");
     };
-    assert!(world.state.show_claimed(&first[0]).is_some());
+    assert!(world.state.view_claimed(&first[0]).is_some());
     world.act("a", Action::Cancel).unwrap();
-    assert_eq!(world.state.show_claimed(&first[0]), None);
+    assert_eq!(world.state.view_claimed(&first[0]), None);
     world.act("a", Action::Run).unwrap();
     assert_eq!(world.claim(claim_of(&["q"], "other", 1)).len(), 1);
-    assert_eq!(world.state.show_claimed(&first[0]), None);
+    assert_eq!(world.state.view_claimed(&first[0]), None);
 }

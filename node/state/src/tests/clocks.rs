@@ -1,8 +1,8 @@
 //! Time: leases on one clock, everything else on the other, and a limit for each entry.
 
-use super::super::command::TaskState;
-use super::super::{FEATURE_LEVEL, Fatal};
 use super::*;
+use crate::commands::FatalError;
+use crate::model::{FEATURE_LEVEL, TaskState};
 
 #[test]
 fn clocks_never_go_back() {
@@ -67,9 +67,9 @@ fn five_leases_that_run_out_discard_a_task_with_that_reason() {
 
 #[test]
 fn one_entry_moves_a_bounded_number_and_the_next_deadline_says_there_is_more() {
-    let mut world = World::with(Bounds {
+    let mut world = World::with(Limits {
         tick_items_max: 2,
-        ..Bounds::default()
+        ..Limits::default()
     });
     let tasks: Vec<NewTask> = (0..5)
         .map(|n| NewTask {
@@ -92,9 +92,9 @@ fn one_entry_moves_a_bounded_number_and_the_next_deadline_says_there_is_more() {
 
 #[test]
 fn finished_rows_go_by_age_and_by_the_count_of_their_queue() {
-    let mut world = World::with(Bounds {
+    let mut world = World::with(Limits {
         finished_rows_max: 2,
-        ..Bounds::default()
+        ..Limits::default()
     });
     world.create("q", (0..4).map(|n| task(&format!("t{n}"))).collect());
     for claimed in world.claim(claim_of(&["q"], "c", 9)) {
@@ -133,8 +133,10 @@ fn an_entry_of_a_level_that_this_build_does_not_know_is_refused_whole() {
         wall_time_ms: u64::MAX,
         commands: vec![Command::Tick, Command::SetLevel(known + 1)],
     };
-    let result = world.state.apply(At::new(1, 9), entry, &mut Vec::new());
+    let result = world
+        .state
+        .apply(LogPosition::new(1, 9), entry, &mut Vec::new());
     let level = known + 1;
-    assert_eq!(result, Err(Fatal::UnknownLevel { level, known }));
+    assert_eq!(result, Err(FatalError::UnknownLevel { level, known }));
     assert_eq!(world.state.tables().meta, before);
 }

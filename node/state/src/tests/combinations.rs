@@ -3,11 +3,10 @@
 use taskstore_api::v1::{self, QueueRules};
 
 use super::*;
-use crate::FEATURE_LEVEL;
-use crate::command::{QueueLimit, SetRules, TaskState};
-use crate::encoded::Encoded;
-use crate::record::command::{Effect, Part, Refused};
-use crate::record::effects::{CreateTask, ReportProgress, SettleTask};
+use crate::commands::{ConfigureQueue, Effect, ReportProgress, SettleTask};
+use crate::model::{
+    CreateEffect, Encoded, FEATURE_LEVEL, QueueLimit, TaskState, WritePart, WriteRejection,
+};
 use crate::testing::records::{is_at, put};
 
 struct Queue {
@@ -16,14 +15,14 @@ struct Queue {
 
 impl Queue {
     fn with(settings: QueueRules) -> Queue {
-        Queue::at_level(FEATURE_LEVEL, Bounds::default(), settings)
+        Queue::at_level(FEATURE_LEVEL, Limits::default(), settings)
     }
 
     fn fifo() -> Queue {
         Queue::with(fifo())
     }
 
-    fn at_level(level: u32, bounds: Bounds, settings: QueueRules) -> Queue {
+    fn at_level(level: u32, bounds: Limits, settings: QueueRules) -> Queue {
         let world = World::at_level(level, bounds);
         let mut queue = Queue { world };
         queue.configure(settings);
@@ -31,16 +30,16 @@ impl Queue {
     }
 
     fn configure(&mut self, settings: QueueRules) {
-        let set = SetRules {
+        let set = ConfigureQueue {
             namespace: name("ns"),
             queue: name("q"),
-            change: RulesChange::Rules(Encoded(settings)),
+            change: SettingsChange::Settings(Encoded(settings)),
         };
-        let outcome = self.world.one(Command::SetRules(set));
+        let outcome = self.world.one(Command::ConfigureQueue(set));
         assert!(matches!(outcome, Outcome::Queue(Ok(_))), "{outcome:?}");
     }
 
-    fn batch(&mut self, tasks: Vec<crate::command::Creation>) -> Vec<Result<Created, Rejection>> {
+    fn batch(&mut self, tasks: Vec<crate::model::Creation>) -> Vec<Result<Created, Rejection>> {
         let (namespace, queue) = (name("ns"), name("q"));
         let create = Command::CreateTasks(CreateTasks {
             namespace,
@@ -79,7 +78,7 @@ impl Queue {
     }
 
     /// Completes a task and creates another one in one transaction.
-    fn chain(&mut self, done: &str, next: &[&str]) -> Result<(), Refused> {
+    fn chain(&mut self, done: &str, next: &[&str]) -> Result<(), WriteRejection> {
         let (token, action) = (self.token(done), complete());
         let settle = Effect::Settle(SettleTask {
             id: id(done),
@@ -88,7 +87,7 @@ impl Queue {
         });
         let creates = next.iter().map(|next| {
             let (queue, new) = (name("q"), creation(next, plain()));
-            Effect::CreateTask(CreateTask { queue, new })
+            Effect::CreateTask(CreateEffect { queue, new })
         });
         self.world
             .write(Vec::new(), creates.chain([settle]).collect())
@@ -179,7 +178,7 @@ fn a_retried_task_waits_for_the_running_task_of_its_fifo_group() {
 #[test]
 fn fifo_groups_change_behaviour_only_when_the_feature_level_rises() {
     for (level, claimed) in [(5, &["a"][..]), (6, &NONE)] {
-        let mut queue = Queue::at_level(5, Bounds::default(), fifo());
+        let mut queue = Queue::at_level(5, Limits::default(), fifo());
         retry_earlier_task(&mut queue);
         queue.world.one(Command::SetLevel(level));
         assert_eq!(queue.claim(), claimed, "level {level}");
@@ -245,9 +244,12 @@ fn blocked_group() -> Queue {
 fn waiting_claims_are_woken_when_a_failed_task_leaves_its_fifo_group() {
     for action in [Action::Cancel, Action::Delete] {
         let mut queue = blocked_group();
-        queue.world.state.take_gained();
+        queue.world.state.take_ready_queues();
         queue.world.act("a", action).unwrap();
-        assert_eq!(queue.world.state.take_gained(), [(name("ns"), name("q"))]);
+        assert_eq!(
+            queue.world.state.take_ready_queues(),
+            [(name("ns"), name("q"))]
+        );
         assert_eq!(queue.claim(), ["b"]);
     }
 }
@@ -284,9 +286,9 @@ fn expired_tasks_count_against_no_limit() {
 fn an_expired_task_does_not_hold_its_unique_key() {
     // One entry expires one task, so the holder is still unfinished when the create arrives.
     for tick_items_max in [1, 100] {
-        let bounds = Bounds {
+        let bounds = Limits {
             tick_items_max,
-            ..Bounds::default()
+            ..Limits::default()
         };
         let mut queue = Queue::at_level(FEATURE_LEVEL, bounds, QueueRules::default());
         queue.create("other", expiring());
@@ -299,9 +301,9 @@ fn an_expired_task_does_not_hold_its_unique_key() {
 
 #[test]
 fn a_claim_skips_tasks_that_still_wait_to_be_expired() {
-    let bounds = Bounds {
+    let bounds = Limits {
         tick_items_max: 1,
-        ..Bounds::default()
+        ..Limits::default()
     };
     let mut queue = Queue::at_level(FEATURE_LEVEL, bounds, QueueRules::default());
     for id in ["x", "y", "z"] {
@@ -400,7 +402,7 @@ fn a_transaction_counts_its_net_effect_on_a_queue() {
     queue.claim();
     queue.configure(limited(1, 1));
     let rejected = queue.chain("a", &["c", "d"]).unwrap_err();
-    assert_eq!(rejected.at, Some(Part::Effect(1)));
+    assert_eq!(rejected.at, Some(WritePart::Effect(1)));
     assert_eq!(
         (queue.state("a"), queue.world.get("c")),
         (TaskState::Running, None)

@@ -1,9 +1,9 @@
 //! Create: once by id, refused when old or full.
 
-use super::super::command::{Extras, Rejection};
-use super::super::task::create::CreateTask;
-use super::super::task::tie::Together;
 use super::*;
+use crate::commands::CreateRequest;
+use crate::model::{Rejection, TaskOptions};
+use crate::store::OtherEffects;
 
 #[test]
 fn a_namespace_and_a_queue_come_into_being_with_their_first_task() {
@@ -108,9 +108,9 @@ fn a_uuid_of_yesterday_is_refused_unless_its_row_is_still_there() {
 
 #[test]
 fn a_full_store_refuses_creates_and_names_the_bound_and_still_settles() {
-    let bounds = Bounds {
+    let bounds = Limits {
         payloads_bytes_max: 10,
-        ..Bounds::default()
+        ..Limits::default()
     };
     let mut world = World::with(bounds);
     world
@@ -134,13 +134,13 @@ fn a_full_store_refuses_creates_and_names_the_bound_and_still_settles() {
 
 #[test]
 fn what_is_done_gives_way_to_what_is_to_be_done() {
-    let few_rows = Bounds {
+    let few_rows = Limits {
         task_rows_max: 16,
-        ..Bounds::default()
+        ..Limits::default()
     };
-    let few_results = Bounds {
+    let few_results = Limits {
         results_bytes_max: 64,
-        ..Bounds::default()
+        ..Limits::default()
     };
     for bounds in [few_rows, few_results] {
         let mut world = World::with(bounds);
@@ -167,17 +167,17 @@ fn what_is_done_gives_way_to_what_is_to_be_done() {
 
 #[test]
 fn rows_queues_and_results_have_bounds_too() {
-    let mut rows = World::with(Bounds {
+    let mut rows = World::with(Limits {
         task_rows_max: 1,
-        ..Bounds::default()
+        ..Limits::default()
     });
-    let mut queues = World::with(Bounds {
+    let mut queues = World::with(Limits {
         queues_max: 1,
-        ..Bounds::default()
+        ..Limits::default()
     });
-    let mut results = World::with(Bounds {
+    let mut results = World::with(Limits {
         results_bytes_max: 4,
-        ..Bounds::default()
+        ..Limits::default()
     });
     for world in [&mut rows, &mut queues, &mut results] {
         world
@@ -214,20 +214,20 @@ fn creates_that_were_checked_together_share_the_queue_that_the_first_of_them_mak
     let (namespace, queue) = (name("ns"), name("q"));
     let hash = world.state.hash();
     let plan = |text| {
-        let create = CreateTask {
+        let create = CreateRequest {
             namespace: &namespace,
             queue: &queue,
             task: task(text),
-            extras: Extras::default(),
-            takes_any: false,
-            together: &Together::default(),
+            extras: TaskOptions::default(),
+            ignores_options: false,
+            together: &OtherEffects::default(),
         };
         create.check(&world.state).expect("there is room")
     };
     let plans = [plan("a"), plan("b")];
     assert_eq!(world.state.hash(), hash, "a check changes nothing");
     for plan in plans {
-        let created = CreateTask::act(&mut world.state, plan);
+        let created = CreateRequest::act(&mut world.state, plan);
         assert!(!created.existed);
     }
     let stats = world.state.queue_stats(&namespace, &queue, START_MS);
@@ -237,8 +237,8 @@ fn creates_that_were_checked_together_share_the_queue_that_the_first_of_them_mak
 
 #[test]
 fn the_same_id_with_another_unique_key_is_another_task() {
-    let mut world = World::at_level(5, Bounds::default());
-    let unique = |key: &str| Unique {
+    let mut world = World::at_level(5, Limits::default());
+    let unique = |key: &str| UniqueKey {
         key: key.into(),
         running: true,
         replace: false,

@@ -4,11 +4,12 @@ use prost::Message;
 use taskstore_api::v1;
 
 use super::*;
-use crate::command::{Creation, Filter, Selection, SetRules, TaskState};
-use crate::encoded::Encoded;
+use crate::commands::{ConfigureQueue, TaskFilter};
+use crate::model::{Creation, Encoded, TaskState};
+use crate::query::Selection;
 
 fn world() -> World {
-    World::at_level(5, Bounds::default())
+    World::at_level(5, Limits::default())
 }
 
 /// Creates a task with details, in a group if one is named.
@@ -107,7 +108,7 @@ fn tasks_are_listed_and_cancelled_by_their_labels() {
     assert_eq!(list(&world, &[]), ["a", "b", "c"]);
     assert_eq!(list(&world, &["x"]), ["a", "b"]);
     assert_eq!(list(&world, &["x", "y"]), ["a"]);
-    let filter = Filter {
+    let filter = TaskFilter {
         queue: name("q"),
         selection: with(&["y"]),
         kind: String::new(),
@@ -115,7 +116,7 @@ fn tasks_are_listed_and_cancelled_by_their_labels() {
         finished_before_ms: 0,
         after_seq: 0,
     };
-    let cancel = Act {
+    let cancel = TaskAction {
         namespace: name("ns"),
         target: Target::Filter(filter),
         action: Action::Cancel,
@@ -217,10 +218,10 @@ fn an_ordered_group_runs_one_by_one_and_a_failed_task_keeps_its_place() {
             ordered,
             ..v1::QueueRules::default()
         };
-        Command::SetRules(SetRules {
+        Command::ConfigureQueue(ConfigureQueue {
             namespace: name("ns"),
             queue: name("q"),
-            change: RulesChange::Rules(Encoded(rules)),
+            change: SettingsChange::Settings(Encoded(rules)),
         })
     };
     world.one(ordered(true));

@@ -9,7 +9,7 @@ use limits::{
 };
 
 fn world() -> World {
-    World::at_level(4, Bounds::default())
+    World::at_level(4, Limits::default())
 }
 
 fn create(world: &mut World, text: &str) {
@@ -82,7 +82,7 @@ fn errors_stay_when_a_task_runs_again_or_is_completed_and_go_with_it() {
 
 #[test]
 fn nothing_is_written_before_the_level_that_knows_it() {
-    let mut world = World::at_level(3, Bounds::default());
+    let mut world = World::at_level(3, Limits::default());
     create(&mut world, "a");
     for error in ["first", "second"] {
         end(&mut world, "a", failure(error));
@@ -129,9 +129,9 @@ fn earlier_errors_are_cut_between_two_letters() {
 fn the_oldest_tasks_lose_their_errors_in_a_store_that_has_too_many() {
     let mut world = World::at_level(
         4,
-        Bounds {
+        Limits {
             errors_bytes_max: 3 * ERROR_BYTES_BESIDE,
-            ..Bounds::default()
+            ..Limits::default()
         },
     );
     let texts = ["a", "b", "c", "d"];

@@ -1,30 +1,21 @@
 //! The bytes of everything the log carries and a snapshot keeps. A difference here means that members of
 //! two versions would not understand each other: append, raise the feature level, never edit a line.
 
-use crate::command::Selection;
 use std::sync::Arc;
 
 use taskstore_api::v1;
 
-use super::super::access::guard::Called;
-use super::super::access::pattern::Pattern;
-use super::super::access::row::{AccessRow, Issuer};
-use super::super::access::{Access, Caller, Denial, Right, Rule, Scope};
-use super::super::command::*;
-use super::super::encoded::Encoded;
-use super::super::id::Key;
-use super::super::record::effects::{CreateTask, Effect};
-use super::super::tables::{Meta, Reservation};
-use super::super::task::details::DetailsRow;
-use super::super::task::errors::{ErrorsRow, PastError};
-use super::super::task::groups::{Turn, TurnRow};
-use super::super::task::queue::{QueueRow, Totals};
-use super::super::task::row::{self, Fresh, LastSettle, Past, Phase, SettleKind, TaskRow, Texts};
-use super::super::task::rules::RulesRow;
-use super::super::task::tie::{ParentRow, TieRow};
-use super::super::task::unique::KeyRow;
 use super::*;
-use crate::old::answers::Counters;
+use crate::commands::{ConfigureQueue, Effect, ReserveMembers, Settled, TaskFilter, WithCaller};
+use crate::legacy::LegacyCounters;
+use crate::model::{
+    AccessPolicy, AccessRow, AccessRule, AttemptError, Caller, Changed, Completion, CreateEffect,
+    Denial, DetailsRow, Encoded, ErrorsRow, History, InitialPhase, Issuer, Key, LastSettle,
+    LeaseHolder, LimitKind, Links, LinksRow, Meta, ParentRow, Pattern, Permission, Phase, QueueRow,
+    Reservation, RunningLease, Scope, SettingsRow, SettleKind, TaskOptions, TaskRow, TaskState,
+    TaskTexts, Totals, Turn, TurnRow, UniqueKeyRow,
+};
+use crate::query::Selection;
 use crate::testing::golden::Golden;
 
 fn new_task() -> NewTask {
@@ -43,8 +34,8 @@ fn lease() -> Lease {
     }
 }
 
-fn view() -> TaskView {
-    TaskView {
+fn view() -> LegacyTask {
+    LegacyTask {
         seq: 1,
         namespace: name("ns"),
         queue: name("q"),
@@ -70,7 +61,7 @@ fn view() -> TaskView {
 }
 
 fn row(phase: Phase) -> TaskRow {
-    let texts = Texts {
+    let texts = TaskTexts {
         kind: "mail".into(),
         content_type: "text/plain".into(),
     };
@@ -83,15 +74,15 @@ fn row(phase: Phase) -> TaskRow {
         hash: [0; 16],
         id: id("t1"),
         texts: texts.into(),
-        past: None,
+        history: None,
         lease_ms: 5,
         queue: QueueId(2),
         payload_bytes: 7,
         attempts_max: 6,
         priority: 3,
-        fresh: Fresh::Available,
+        fresh: InitialPhase::Available,
     };
-    row.set_past(Past {
+    row.set_history(History {
         phase,
         failures: 10,
         abandonments: 11,
@@ -120,7 +111,7 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
         ("tick", Command::Tick),
         (
             "create",
-            Command::Create(Create {
+            Command::Create(LegacyCreate {
                 namespace: name("ns"),
                 queue: name("q"),
                 tasks: vec![new_task()],
@@ -236,16 +227,16 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
         oldest_available_ms: 3,
         ..Default::default()
     };
-    golden.line("stats", Counters::take(&mut stats).0);
-    let running = row::Running {
+    golden.line("stats", LegacyCounters::take(&mut stats).0);
+    let running = RunningLease {
         deadline_ms: LeaseTime(1),
-        holder: Arc::new(row::Holder {
+        holder: Arc::new(LeaseHolder {
             claim_id: "c".into(),
             worker: "w".into(),
         }),
         place: 3,
     };
-    let completed = row::Completed {
+    let completed = Completion {
         finished_ms: WallTime(1),
         result: b"r".to_vec().into(),
     };
@@ -299,7 +290,7 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
         members_reserved_to: 5,
         reservations,
         delay_time_ms: DelayTime(0),
-        namespace_forgotten: 0,
+        namespace_removed_at: 0,
     };
     golden.line("meta", meta.clone());
     level_2(&mut golden, meta);
@@ -316,14 +307,14 @@ fn level_2(golden: &mut Golden, first: Meta) {
         ("delete", Action::Delete),
     ] {
         let (namespace, target) = (name("ns"), Target::Ids(vec![id("t1")]));
-        let act = Act {
+        let act = TaskAction {
             namespace,
             target,
             action,
         };
         golden.line(&format!("2/command/{what}"), Command::Act(act));
     }
-    let filter = Filter {
+    let filter = TaskFilter {
         queue: name("q"),
         selection: Selection::of_states([TaskState::Discarded]),
         kind: "mail".into(),
@@ -331,7 +322,7 @@ fn level_2(golden: &mut Golden, first: Meta) {
         finished_before_ms: 2,
         after_seq: 3,
     };
-    let act = Act {
+    let act = TaskAction {
         namespace: name("ns"),
         target: Target::Filter(filter),
         action: Action::Run,
@@ -343,7 +334,7 @@ fn level_2(golden: &mut Golden, first: Meta) {
         next_after_seq,
     };
     golden.line("2/outcome/acted-on-all", all);
-    let unique = Unique {
+    let unique = UniqueKey {
         key: "k".into(),
         running: true,
         replace: false,
@@ -353,11 +344,11 @@ fn level_2(golden: &mut Golden, first: Meta) {
         queue: name("q"),
         tasks: vec![
             (new_task(), Some(unique).into()).into(),
-            (new_task(), Extras::default()).into(),
+            (new_task(), TaskOptions::default()).into(),
         ],
     };
     golden.line("2/command/create-unique", Command::CreateUnique(create));
-    let key = KeyRow {
+    let key = UniqueKeyRow {
         seq: Seq(1),
         key: "k".into(),
     };
@@ -376,7 +367,7 @@ fn level_2(golden: &mut Golden, first: Meta) {
     let state = TaskState::Completed;
     let results = vec![
         Ok(Settled { state, revision: 1 }),
-        Err(Rejection::GivenUp {
+        Err(Rejection::AlreadyEnded {
             id: id("t1"),
             state,
         }),
@@ -427,18 +418,18 @@ fn level_3(golden: &mut Golden) {
         running_max: 300,
         ..v1::QueueRules::default()
     });
-    let tie = Tie {
+    let links = Links {
         group: "g".into(),
         parent: Some(id("t2")),
     };
     let create = CreateTasks {
         namespace: namespace.clone(),
         queue: queue.clone(),
-        tasks: vec![(new_task(), (None, tie.clone()).into()).into()],
+        tasks: vec![(new_task(), (None, links.clone()).into()).into()],
     };
     golden.line("3/command/create-tied", Command::CreateTied(create));
     let set = |change| {
-        Command::SetRules(SetRules {
+        Command::ConfigureQueue(ConfigureQueue {
             namespace: namespace.clone(),
             queue: queue.clone(),
             change,
@@ -446,12 +437,12 @@ fn level_3(golden: &mut Golden) {
     };
     golden.line(
         "3/command/set-rules",
-        set(RulesChange::Rules(rules.clone())),
+        set(SettingsChange::Settings(rules.clone())),
     );
-    golden.line("3/command/pause", set(RulesChange::Paused(true)));
-    let effect = Effect::CreateTied(CreateTask {
+    golden.line("3/command/pause", set(SettingsChange::Paused(true)));
+    let effect = Effect::CreateTied(CreateEffect {
         queue: queue.clone(),
-        new: (new_task(), (None, tie).into()).into(),
+        new: (new_task(), (None, links).into()).into(),
     });
     golden.line("3/effect/create-tied", effect);
     let queue = v1::Queue {
@@ -468,20 +459,20 @@ fn level_3(golden: &mut Golden) {
     );
     golden.line("3/state", TaskState::Pending);
     golden.line("3/row/pending", row(Phase::Pending));
-    let rules = RulesRow {
+    let rules = SettingsRow {
         queue: QueueId(1),
         paused: true,
         rules,
-        ..RulesRow::default()
+        ..SettingsRow::default()
     };
     golden.line("3/rules", rules);
-    let tie = TieRow {
+    let links = LinksRow {
         seq: Seq(1),
         group: Some("g".into()),
         parent: Some(Seq(2)),
         has_counted: true,
     };
-    golden.line("3/tie", tie);
+    golden.line("3/tie", links);
     let turn = TurnRow {
         queue: QueueId(1),
         group: "g".into(),
@@ -500,7 +491,7 @@ fn level_3(golden: &mut Golden) {
 }
 
 fn level_4(golden: &mut Golden) {
-    let error = |failed_ms, text: &str| PastError {
+    let error = |failed_ms, text: &str| AttemptError {
         failed_ms,
         text: text.into(),
     };
@@ -513,22 +504,22 @@ fn level_4(golden: &mut Golden) {
 
 fn level_5(golden: &mut Golden) {
     let limits = [
-        Limit::Tasks,
-        Limit::PayloadBytes,
-        Limit::ResultBytes,
-        Limit::Queues,
-        Limit::Namespaces,
-        Limit::Records,
-        Limit::RecordBytes,
-        Limit::Schedules,
-        Limit::ScheduleBytes,
-        Limit::MembersReserved,
-        Limit::MemberNumber,
-        Limit::WriteBytes,
+        LimitKind::Tasks,
+        LimitKind::PayloadBytes,
+        LimitKind::ResultBytes,
+        LimitKind::Queues,
+        LimitKind::Namespaces,
+        LimitKind::Records,
+        LimitKind::RecordBytes,
+        LimitKind::Schedules,
+        LimitKind::ScheduleBytes,
+        LimitKind::MembersReserved,
+        LimitKind::MemberNumber,
+        LimitKind::WriteBytes,
     ];
     golden.line("5/limits", limits);
     let at_limit = Rejection::AtLimit {
-        limit: Limit::Tasks,
+        limit: LimitKind::Tasks,
         most: 300,
     };
     golden.line("5/rejection/at-limit", at_limit);
@@ -548,7 +539,7 @@ fn level_5(golden: &mut Golden) {
         }),
     );
     golden.line("5/row/overdue", row(Phase::AvailableOverdue));
-    let running = row::Running {
+    let running = RunningLease {
         deadline_ms: LeaseTime(300),
         holder: Arc::default(),
         place: 2,
@@ -556,7 +547,7 @@ fn level_5(golden: &mut Golden) {
     golden.line("5/row/running-for", row(Phase::RunningFor(running, 600)));
     let meta = Meta {
         feature_level: 5,
-        namespace_forgotten: 300,
+        namespace_removed_at: 300,
         ..Meta::default()
     };
     golden.line("5/meta", meta);
@@ -569,7 +560,7 @@ fn level_5(golden: &mut Golden) {
     };
     let new = creation("t2", fields);
     let details = new.extras.details.clone();
-    let effect = CreateTask {
+    let effect = CreateEffect {
         queue: name("q"),
         new: new.clone(),
     };
@@ -606,9 +597,9 @@ fn access(golden: &mut Golden) {
         Caller::Certificate("c".into()),
     ];
     let patterns = ["mail", "a*"].map(|text| Pattern::parse(text).expect("a pattern"));
-    let rule = Rule {
+    let rule = AccessRule {
         to: vec![account, token.clone(), certificate],
-        may: Right::ALL.to_vec(),
+        may: Permission::ALL.to_vec(),
         queues: Some(patterns.to_vec()),
         keys: None,
         namespaces: vec![name("ns")],
@@ -618,7 +609,7 @@ fn access(golden: &mut Golden) {
         keys: keys.into(),
     });
     let row = AccessRow {
-        access: Access { rules: vec![rule] },
+        access: AccessPolicy { rules: vec![rule] },
         audiences: vec!["a".into()],
         issuer: Some(issuer),
         replaced: vec![(before, 300)],
@@ -629,14 +620,14 @@ fn access(golden: &mut Golden) {
         Command::SetAccess(Some(Box::new(row))),
     );
     golden.line("5/command/no-access", Command::SetAccess(None));
-    let called = Called {
+    let called = WithCaller {
         by: token.clone(),
         command: Box::new(Command::Tick),
     };
-    golden.line("5/command/called", Command::Called(called));
+    golden.line("5/command/called", Command::WithCaller(called));
     let denial = Denial {
         caller: token,
-        right: Right::Work,
+        right: Permission::Work,
         scope: Scope::Queue(name("ns"), name("q")),
     };
     let refused = Rejection::NotAllowed(Box::new(denial));
@@ -656,7 +647,7 @@ fn every_command_is_read_back_as_it_was() {
         lease_time_ms: 1,
         wall_time_ms: 2,
         commands: vec![
-            Command::Create(Create {
+            Command::Create(LegacyCreate {
                 namespace: name("ns"),
                 queue: name("q"),
                 tasks: vec![new_task()],

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
-use super::super::task::ids::Ids;
 use super::*;
+use crate::index::TaskIdIndex;
 
 const UUID: &str = "018bcfe5-6800-7abc-9def-0123456789ab";
 
@@ -124,14 +124,14 @@ fn tasks_whose_ids_have_the_same_hash_are_told_apart() {
         }
         fn write(&mut self, _: &[u8]) {}
     }
-    let mut ids = Ids::<BuildHasherDefault<Same>>::default();
+    let mut ids = TaskIdIndex::<BuildHasherDefault<Same>>::default();
     let mut kept = BTreeMap::new();
     for seq in 1..=200u64 {
         let id = id(&format!("t{seq}"));
         ids.insert(NamespaceId(0), &id, Seq(seq));
         kept.insert(seq, id);
     }
-    let find = |ids: &Ids<_>, kept: &BTreeMap<u64, TaskId>, wanted: &TaskId| {
+    let find = |ids: &TaskIdIndex<_>, kept: &BTreeMap<u64, TaskId>, wanted: &TaskId| {
         ids.find(NamespaceId(0), wanted, |seq| {
             (kept[&seq.0] == *wanted).then_some(seq.0)
         })
@@ -157,7 +157,7 @@ fn every_one_of_many_tasks_is_found_by_its_id_in_its_namespace() {
         let tasks = || (first..first + 1_000).map(|n| task(&format!("t{n}")));
         world.create("q", tasks().collect());
         for (namespace, kind) in [("ns", "mail"), ("other", "call")] {
-            let create = Command::Create(Create {
+            let create = Command::Create(LegacyCreate {
                 namespace: name(namespace),
                 queue: name("q"),
                 tasks: tasks()

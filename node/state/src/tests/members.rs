@@ -1,7 +1,8 @@
 //! Member numbers: never the same twice.
 
-use super::super::command::{Rejection, ReserveMembers};
 use super::*;
+use crate::commands::ReserveMembers;
+use crate::model::Rejection;
 
 fn reserve(
     world: &mut World,

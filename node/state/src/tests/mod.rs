@@ -2,18 +2,20 @@
 
 use bytes::Bytes;
 
-use super::command::{
-    Act, Action, Claim, Claimed, Command, Create, CreateTasks, Created, Entry, Extend, Lease,
-    NewTask, Outcome, Rejection, RulesChange, Settle, SettleAction, Target, Unique,
+use crate::State;
+use crate::commands::{
+    Action, Claim, Claimed, Command, Created, Entry, Extend, Lease, Outcome, SettingsChange,
+    Settle, SettleAction, Target, TaskAction,
 };
-use super::id::{Name, TaskId, Token};
-use super::{At, Bounds, State};
-use crate::clocks::{DelayTime, LeaseTime, WallTime};
-use crate::load::Loader;
-use crate::numbers::{NamespaceId, QueueId, Seq};
-use crate::old::answers::TaskView;
+use crate::legacy::{LegacyCreate, LegacyTask};
+use crate::model::{
+    CreateTasks, DelayTime, LeaseTime, Limits, LogPosition, Name, NamespaceId, NewTask, QueueId,
+    Rejection, Seq, TaskId, Token, UniqueKey, WallTime,
+};
+use crate::store::Loader;
 use crate::testing::*;
 
+mod access;
 mod cancels;
 mod claims;
 mod clocks;
@@ -23,6 +25,7 @@ mod details;
 mod errors;
 mod golden;
 mod ids;
+mod links;
 mod members;
 mod model;
 mod names;
@@ -36,5 +39,4 @@ mod runs;
 mod schedules;
 mod settles;
 mod table;
-mod ties;
 mod uniques;

@@ -3,35 +3,34 @@
 use taskstore_api::v1::QueueRules;
 
 use super::*;
-use crate::command::{Limit, RulesChange, SetRules};
-use crate::encoded::Encoded;
-use crate::id::Key;
-use crate::record::command::{Compacted, Effect, Write};
+use crate::commands::{ConfigureQueue, Effect, SettingsChange, Write};
+use crate::model::{Encoded, Key, LimitKind};
+use crate::query::Compacted;
 use crate::testing::records::{delete, put, write};
 
 const LEVEL: u32 = 5;
 
 fn world() -> World {
-    let bounds = Bounds {
+    let bounds = Limits {
         queues_max: 2,
         namespaces_max: 2,
-        ..Bounds::default()
+        ..Limits::default()
     };
     World::at_level(LEVEL, bounds)
 }
 
-fn set_rules(world: &mut World, queue: &str, running_max: u32) {
+fn set_settings(world: &mut World, queue: &str, running_max: u32) {
     let rules = QueueRules {
         running_max,
         ..QueueRules::default()
     };
-    let set = SetRules {
+    let set = ConfigureQueue {
         namespace: name("ns"),
         queue: name(queue),
-        change: RulesChange::Rules(Encoded(rules)),
+        change: SettingsChange::Settings(Encoded(rules)),
     };
     assert!(matches!(
-        world.one(Command::SetRules(set)),
+        world.one(Command::ConfigureQueue(set)),
         Outcome::Queue(Ok(_))
     ));
     world.check();
@@ -53,7 +52,7 @@ fn write_in(world: &mut World, namespace: &str, effect: Effect) -> Result<u64, R
 fn a_queue_goes_with_its_last_task_and_another_takes_its_place() {
     let mut world = world();
     let full = Rejection::AtLimit {
-        limit: Limit::Queues,
+        limit: LimitKind::Queues,
         most: 2,
     };
     for queue in ["a", "b"] {
@@ -73,15 +72,15 @@ fn a_queue_goes_with_its_last_task_and_another_takes_its_place() {
         world.check();
     }
     // A queue with rules stays until it has none.
-    set_rules(&mut world, "kept", 7);
+    set_settings(&mut world, "kept", 7);
     assert_eq!(world.create("c", vec![task("c")]), [Err(full)]);
-    set_rules(&mut world, "kept", 0);
+    set_settings(&mut world, "kept", 0);
     assert!(world.create("c", vec![task("c")])[0].is_ok());
 }
 
 #[test]
 fn queues_that_were_empty_before_the_level_go_when_it_is_reached() {
-    let mut world = World::at_level(4, Bounds::default());
+    let mut world = World::at_level(4, Limits::default());
     for queue in ["a", "b", "c"] {
         world.create(queue, vec![task(queue)]);
     }
@@ -109,13 +108,13 @@ fn an_empty_namespace_gives_way_and_who_followed_it_lists_again() {
     let followed = write_in(&mut world, "one", put("a", "1")).expect("there is room");
     write_in(&mut world, "two", put("a", "1")).expect("there is room");
     let full = Rejection::AtLimit {
-        limit: Limit::Namespaces,
+        limit: LimitKind::Namespaces,
         most: 2,
     };
     assert_eq!(write_in(&mut world, "three", put("a", "1")), Err(full));
     write_in(&mut world, "one", delete("a")).expect("it is there");
     assert_eq!(changes(&world, "one", followed), Ok(1), "the end is told");
-    write_in(&mut world, "three", put("b", "3")).expect("one gave way");
+    write_in(&mut world, "three", put("b", "3")).expect("one was evicted");
     assert_eq!(changes(&world, "one", followed), Err(Compacted));
     let key = |text| Key::parse(text).expect("a key");
     let record = world.state.record(&name("three"), &key("b"));
@@ -123,6 +122,6 @@ fn an_empty_namespace_gives_way_and_who_followed_it_lists_again() {
     assert_eq!(world.state.record(&name("one"), &key("a")), None);
     // The namespace comes back, and still does not know what was deleted in it.
     write_in(&mut world, "two", delete("a")).expect("it is there");
-    write_in(&mut world, "one", put("c", "1")).expect("one gave way");
+    write_in(&mut world, "one", put("c", "1")).expect("one was evicted");
     assert_eq!(changes(&world, "one", followed), Err(Compacted));
 }

@@ -3,31 +3,29 @@
 use taskstore_api::v1::{QueueRules, Wait};
 
 use super::*;
-use crate::command::{RulesChange, SetRules, TaskState, Tie};
-use crate::encoded::Encoded;
-use crate::record::command::{Effect, Held, Part, Refused};
-use crate::record::effects::ExtendLease;
+use crate::commands::{ConfigureQueue, Effect, ExtendLease, HeldLease, SettingsChange};
+use crate::model::{Encoded, Links, TaskState, WritePart, WriteRejection};
 
 fn world() -> World {
-    World::at_level(3, Bounds::default())
+    World::at_level(3, Limits::default())
 }
 
 impl World {
-    fn set(&mut self, change: RulesChange) {
-        let set = SetRules {
+    fn set(&mut self, change: SettingsChange) {
+        let set = ConfigureQueue {
             namespace: name("ns"),
             queue: name("q"),
             change,
         };
         assert!(matches!(
-            self.one(Command::SetRules(set)),
+            self.one(Command::ConfigureQueue(set)),
             Outcome::Queue(Ok(_))
         ));
         self.check();
     }
 
     fn rules(&mut self, rules: QueueRules) {
-        self.set(RulesChange::Rules(Encoded(rules)));
+        self.set(SettingsChange::Settings(Encoded(rules)));
     }
 
     fn fill(&mut self, count: usize) {
@@ -59,17 +57,17 @@ fn a_paused_queue_gives_nothing_not_even_what_comes_back() {
     let mut world = world();
     world.fill(2);
     let first = world.start("c1", 1);
-    world.set(RulesChange::Paused(true));
+    world.set(SettingsChange::Paused(true));
     world
         .settle("t1", first[0].1, SettleAction::Release)
         .unwrap();
     assert_eq!(world.available(), 0);
     assert_eq!(world.start("c2", 9), []);
     assert_eq!(world.waits_for("t2"), Wait::Pause);
-    world.state.take_gained();
-    world.set(RulesChange::Paused(false));
+    world.state.take_ready_queues();
+    world.set(SettingsChange::Paused(false));
     assert_eq!(
-        world.state.take_gained().len(),
+        world.state.take_ready_queues().len(),
         1,
         "parked claims are woken"
     );
@@ -94,9 +92,9 @@ fn a_limit_counts_tasks_that_run_and_what_ends_one_makes_room() {
     {
         let running = world.start(&format!("more-{how}"), 9);
         let (id, token) = running.first().or(two.get(how)).cloned().unwrap();
-        world.state.take_gained();
+        world.state.take_ready_queues();
         world.settle(&id, token, end).unwrap();
-        assert_eq!(world.state.take_gained().len(), 1);
+        assert_eq!(world.state.take_ready_queues().len(), 1);
         assert_eq!(world.available(), 1, "{how}");
     }
     // A worker that dies makes room, too.
@@ -123,11 +121,11 @@ fn a_rate_holds_whoever_claims_and_wakes_claims_when_it_allows_more() {
         due_ms, 1_700,
         "a period, and the share of it in which the tasks started"
     );
-    world.state.take_gained();
+    world.state.take_ready_queues();
     world.pass(due_ms - 1);
-    assert_eq!(world.state.take_gained(), []);
+    assert_eq!(world.state.take_ready_queues(), []);
     world.pass(1);
-    assert_eq!(world.state.take_gained().len(), 1);
+    assert_eq!(world.state.take_ready_queues().len(), 1);
     assert_eq!(world.start("c3", 9).len(), 3);
 }
 
@@ -139,7 +137,7 @@ fn a_shorter_period_counts_the_tasks_that_have_just_started() {
         ..QueueRules::default()
     };
     for (level, started) in [(3, 2), (4, 0)] {
-        let mut world = World::at_level(level, Bounds::default());
+        let mut world = World::at_level(level, Limits::default());
         world.rules(rate(160_000));
         world.fill(9);
         // Both start in the first share of the long period.
@@ -191,7 +189,7 @@ fn retries_and_attempts_are_those_of_the_queue_unless_the_task_names_its_own() {
     world.rules(QueueRules::default());
     let again = world.create("q", vec![new("usual", 0)]);
     assert!(
-        matches!(again[0], Err(Rejection::GivenUp { .. })),
+        matches!(again[0], Err(Rejection::AlreadyEnded { .. })),
         "{again:?}"
     );
 }
@@ -235,12 +233,12 @@ fn finished_tasks_are_kept_as_long_and_as_many_as_the_queue_says() {
 #[test]
 fn a_queue_can_have_rules_before_its_first_task_and_none_are_kept_for_nothing() {
     let mut world = world();
-    world.set(RulesChange::Paused(false));
+    world.set(SettingsChange::Paused(false));
     assert_eq!(world.state.tables().counts().queues, 0);
-    world.set(RulesChange::Paused(true));
+    world.set(SettingsChange::Paused(true));
     world.fill(1);
     assert_eq!(world.start("c1", 1), []);
-    world.set(RulesChange::Paused(false));
+    world.set(SettingsChange::Paused(false));
     assert!(world.state.tables().rules.is_empty());
 }
 
@@ -275,9 +273,9 @@ fn tasks_that_go_on_in_one_write_keep_to_the_limits_together() {
         ..QueueRules::default()
     };
     for (level, rules) in [(3, of_queue), (4, of_queue), (4, of_group)] {
-        let mut world = World::at_level(level, Bounds::default());
+        let mut world = World::at_level(level, Limits::default());
         world.rules(rules);
-        let tie = Tie {
+        let links = Links {
             group: "g".into(),
             parent: None,
         };
@@ -285,8 +283,8 @@ fn tasks_that_go_on_in_one_write_keep_to_the_limits_together() {
             namespace: name("ns"),
             queue: name("q"),
             tasks: vec![
-                (task("t1"), (None, tie.clone()).into()).into(),
-                (task("t2"), (None, tie.clone()).into()).into(),
+                (task("t1"), (None, links.clone()).into()).into(),
+                (task("t2"), (None, links.clone()).into()).into(),
             ],
         }));
         let extends = ["t1", "t2"].map(|text| {
@@ -294,7 +292,7 @@ fn tasks_that_go_on_in_one_write_keep_to_the_limits_together() {
             // The lease runs out.
             world.pass(31_000);
             Effect::Extend(ExtendLease {
-                held: Held::Task {
+                held: HeldLease::Task {
                     id: id(text),
                     token,
                 },
@@ -304,8 +302,8 @@ fn tasks_that_go_on_in_one_write_keep_to_the_limits_together() {
         let both = world.write(Vec::new(), extends.to_vec());
         let expected = match level {
             3 => Ok(true),
-            _ => Err(Refused {
-                at: Some(Part::Effect(1)),
+            _ => Err(WriteRejection {
+                at: Some(WritePart::Effect(1)),
                 why: Rejection::LeaseLost { id: id("t2") },
             }),
         };
@@ -320,7 +318,7 @@ fn tasks_that_go_on_in_one_write_keep_to_the_limits_together() {
 #[test]
 fn a_longest_wait_below_the_usual_first_one_holds() {
     for (level, most_ms) in [(4, 1_100), (5, 220)] {
-        let mut world = World::at_level(level, Bounds::default());
+        let mut world = World::at_level(level, Limits::default());
         world.rules(QueueRules {
             retry_ms_max: 200,
             ..QueueRules::default()
@@ -336,7 +334,7 @@ fn a_longest_wait_below_the_usual_first_one_holds() {
 #[test]
 fn one_start_an_hour_is_one_every_hour() {
     const HOUR: u64 = 3_600_000;
-    let mut world = World::at_level(4, Bounds::default());
+    let mut world = World::at_level(4, Limits::default());
     world.rules(QueueRules {
         starts_max: 1,
         starts_per_ms: HOUR,

@@ -1,9 +1,8 @@
 //! Reads: pages, states, counters.
 
-use super::super::command::TaskState;
-use super::super::task::queues::{QueueFilter, QueuePlace, Survey};
 use super::*;
-use crate::command::Selection;
+use crate::model::TaskState;
+use crate::query::{QueueCursor, QueueFilter, Selection, Survey};
 use limits::ANSWER_BYTES_MAX;
 
 #[test]
@@ -151,7 +150,7 @@ fn filter(namespace: Option<&str>, prefix: &str) -> QueueFilter {
 
 /// Returns the names of all queues that a filter lets through, read in pages of `size`.
 fn queues(world: &World, filter: &QueueFilter, size: usize) -> Vec<String> {
-    let (mut from, mut seen) = (QueuePlace::default(), Vec::new());
+    let (mut from, mut seen) = (QueueCursor::default(), Vec::new());
     loop {
         let page = world.state.list_queues(None, filter, &from, size, START_MS);
         assert!(page.queues.len() <= size);
@@ -175,7 +174,7 @@ fn queues_are_listed_by_name_in_pages_of_any_size() {
         ("bank", "mail"),
         ("zoo", "zebra"),
     ] {
-        let create = Create {
+        let create = LegacyCreate {
             namespace: name(namespace),
             queue: name(queue),
             tasks: vec![task(queue)],

@@ -2,9 +2,9 @@
 
 use proptest::prelude::*;
 
-use super::super::command::{Rejection, ReserveMembers, TaskState};
-use super::super::task::row::TaskRow;
 use super::*;
+use crate::commands::ReserveMembers;
+use crate::model::{Rejection, TaskRow, TaskState};
 
 const NEW_MEMBER: u64 = (2 << 32) + 7;
 
@@ -15,8 +15,8 @@ impl World {
         self.state.rewrite(self.at(), NEW_MEMBER);
     }
 
-    fn at(&self) -> At {
-        At::new(self.incarnation, self.index)
+    fn at(&self) -> LogPosition {
+        LogPosition::new(self.incarnation, self.index)
     }
 
     fn reserve(&mut self, operation: &str) -> Vec<u64> {
@@ -78,7 +78,7 @@ fn a_running_task_is_available_again_and_no_other_changes() {
     for (text, state) in table {
         let task = world.get(text).expect("kept");
         assert_eq!(task.state, state, "{text}");
-        let row = |tables: &super::super::tables::Tables| tables.tasks.get(Seq(task.seq)).cloned();
+        let row = |tables: &crate::format::Tables| tables.tasks.get(Seq(task.seq)).cloned();
         let (was, is) = (row(&before), row(world.state.tables()));
         assert_eq!(was == is, text != "running", "{text}");
     }
@@ -146,9 +146,9 @@ fn a_state_is_rewritten_again_and_an_empty_one_too() {
 /// But for what a rewrite may change in a running task.
 fn but_for_the_lease(row: &TaskRow) -> TaskRow {
     let mut row = row.clone();
-    let mut past = row.past().clone();
-    past.phase = super::super::task::row::Phase::Available;
-    row.set_past(past);
+    let mut history = row.history().clone();
+    history.phase = crate::model::Phase::Available;
+    row.set_history(history);
     (row.revision, row.hash) = (0, [0; 16]);
     row
 }
@@ -188,7 +188,7 @@ proptest! {
                 _ => prop_assert_eq!(was, is),
             }
             prop_assert!(was.revision <= tables.meta.revision);
-            greatest = greatest.max(was.past().token);
+            greatest = greatest.max(was.history().token);
         }
         prop_assert!(greatest < meta.revision);
         let (hash, index) = (world.state.hash(), world.index);
@@ -196,7 +196,7 @@ proptest! {
         prop_assert_eq!(world.state.hash(), hash);
         super::model::history::apply_steps(&mut world, &after, &mut last_claim);
         for row in world.state.tables().tasks.values() {
-            let is_new = row.past().token > Token::new(2, index).0;
+            let is_new = row.history().token > Token::new(2, index).0;
             prop_assert!(is_new || row.state() != TaskState::Running);
         }
         prop_assert!(world.state.tables().meta.revision > meta.revision);

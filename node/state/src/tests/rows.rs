@@ -6,18 +6,16 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 
-use super::super::row::Row;
-use super::super::tables::Meta;
-use super::super::task::available::Available;
-use super::super::task::index::Way;
-use super::super::task::queue::{QueueRow, Totals, share};
-use super::super::task::row::{Completed, Fresh, Order, Past, Phase, TaskRow, Texts};
-use super::super::task::rows::TaskRows;
-use super::super::task::seqs::SeqSet;
 use super::*;
+use crate::format::{Row, TaskTable};
+use crate::model::{
+    Completion, Direction, DispatchOrder, History, InitialPhase, Meta, Phase, QueueRow, TaskRow,
+    TaskTexts, Totals,
+};
+use crate::queue::{AvailableTasks, SeqSet, intern_texts};
 
 fn row(seq: u64) -> TaskRow {
-    let texts = Texts {
+    let texts = TaskTexts {
         kind: "mail".into(),
         content_type: "".into(),
     };
@@ -30,13 +28,13 @@ fn row(seq: u64) -> TaskRow {
         hash: [0; 16],
         id: id(&format!("t{seq}")),
         texts: Arc::new(texts),
-        past: None,
+        history: None,
         lease_ms: 1,
         queue: QueueId(0),
         payload_bytes: 0,
         attempts_max: 1,
         priority: 0,
-        fresh: Fresh::Available,
+        fresh: InitialPhase::Available,
     }
 }
 
@@ -44,12 +42,12 @@ fn row(seq: u64) -> TaskRow {
 #[test]
 fn a_row_fits_into_its_piece_of_the_heap() {
     assert_eq!(size_of::<TaskRow>(), 120);
-    assert_eq!(size_of::<Past>(), 88);
+    assert_eq!(size_of::<History>(), 88);
 }
 
 #[test]
 fn a_row_is_read_back_as_it_was() {
-    let completed = Completed {
+    let completed = Completion {
         finished_ms: WallTime(9),
         result: b"r".to_vec().into(),
     };
@@ -73,16 +71,16 @@ fn a_row_is_read_back_as_it_was() {
     for phase in phases {
         for token in [0, 5] {
             let mut before = row(3);
-            before.set_past(Past {
+            before.set_history(History {
                 phase: phase.clone(),
                 token,
-                ..row(3).past_mut().clone()
+                ..row(3).history_mut().clone()
             });
             let bytes = postcard::to_stdvec(&before).expect("plain values");
             let after: TaskRow = postcard::from_bytes(&bytes).expect("a row");
             assert_eq!(after, before);
             let waits = matches!(phase, Phase::Scheduled | Phase::Available);
-            assert_eq!(after.past.is_none(), waits && token == 0);
+            assert_eq!(after.history.is_none(), waits && token == 0);
         }
     }
 }
@@ -114,7 +112,7 @@ fn rows_whose_times_of_creation_go_back_are_no_state() {
         last_seq: 9,
         ..Meta::default()
     };
-    let mut loader = Loader::new(meta, Bounds::default());
+    let mut loader = Loader::new(meta, Limits::default());
     loader
         .row(Row::Namespace(NamespaceId(0), name("ns")))
         .expect("the first");
@@ -146,13 +144,13 @@ fn tasks_of_a_few_kinds_share_their_texts_whatever_their_order() {
     let mut all = || -> Vec<_> {
         kinds
             .iter()
-            .map(|kind| share(&mut last, kind, "c"))
+            .map(|kind| intern_texts(&mut last, kind, "c"))
             .collect()
     };
     for (first, second) in all().iter().zip(all()) {
         assert!(Arc::ptr_eq(first, &second));
     }
-    let other = share(&mut last, "k0", "other");
+    let other = intern_texts(&mut last, "k0", "other");
     assert_eq!((&*other.kind, &*other.content_type), ("k0", "other"));
     assert_eq!(last.len(), 8, "as many are remembered");
 }
@@ -220,7 +218,7 @@ proptest! {
     fn rows_are_a_map_whose_copies_stay_as_they_were(
         steps in prop::collection::vec((0..4u8, 0..60u64), 0..120)
     ) {
-        let (mut rows, mut plain) = (TaskRows::default(), BTreeMap::new());
+        let (mut rows, mut plain) = (TaskTable::default(), BTreeMap::new());
         let mut copies = Vec::new();
         for (revision, (step, seq)) in steps.into_iter().enumerate() {
             match step {
@@ -254,27 +252,27 @@ proptest! {
     fn available_tasks_come_in_their_order(
         tasks in prop::collection::vec((0..3u8, 0..5u64, any::<bool>()), 0..80)
     ) {
-        let (mut rows, mut available) = (TaskRows::default(), Available::default());
-        let mut orders: Vec<Order> = Vec::new();
+        let (mut rows, mut available) = (TaskTable::default(), AvailableTasks::default());
+        let mut orders: Vec<DispatchOrder> = Vec::new();
         let mut oldest = None;
         for (n, (priority, not_before, stays)) in tasks.into_iter().enumerate() {
             let mut row = row(n as u64 + 1);
             row.priority = priority;
             // Between the times of the creates, or none.
             row.not_before_ms = if not_before == 0 { WallTime(0) } else { WallTime(START_MS + 5 * not_before) };
-            available.place(Way::In, &row);
+            available.track(Direction::Add, &row);
             match stays {
                 true => {
                     let since_ms = row.created_ms.max(row.not_before_ms);
                     oldest = Some(oldest.map_or(since_ms, |oldest| since_ms.min(oldest)));
                     orders.push(row.order());
                 }
-                false => available.place(Way::Out, &row),
+                false => available.track(Direction::Remove, &row),
             }
             rows.insert(row);
         }
         orders.sort();
-        let found: Vec<Order> = available.iter(&rows).map(TaskRow::order).collect();
+        let found: Vec<DispatchOrder> = available.iter(&rows).map(TaskRow::order).collect();
         prop_assert_eq!(found, orders);
         prop_assert_eq!(available.oldest_since_ms(&rows), oldest);
     }

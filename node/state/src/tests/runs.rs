@@ -1,13 +1,13 @@
 //! What becomes of failed tasks from feature level 2 on: they wait, keep their payloads and run again.
 
-use super::super::command::{Rejection, TaskState};
 use super::*;
+use crate::model::{Rejection, TaskState};
 use limits::ATTEMPTS_DEFAULT;
 
 const DAY_MS: u64 = 24 * 3_600_000;
 
 fn world() -> World {
-    World::at_level_2(Bounds::default())
+    World::at_level_2(Limits::default())
 }
 
 fn claim(world: &mut World, text: &str) -> Token {
@@ -37,8 +37,8 @@ fn a_discarded_task_runs_again_with_all_its_attempts_for_two_weeks() {
     give_up(&mut world, "a");
     assert_eq!(world.payloads[&1], "a");
     world.pass(14 * DAY_MS - 1);
-    let stands = world.act("a", Action::Run).expect("the payload is there");
-    assert_eq!(stands.state, TaskState::Available);
+    let state_now = world.act("a", Action::Run).expect("the payload is there");
+    assert_eq!(state_now.state, TaskState::Available);
     let view = world.get("a").expect("the row is there");
     assert_eq!((view.attempts, view.error.as_str()), (0, "never"));
     let token = claim(&mut world, "a");
@@ -52,9 +52,9 @@ fn a_discarded_task_runs_again_with_all_its_attempts_for_two_weeks() {
 
 #[test]
 fn payloads_of_discarded_tasks_give_way_to_new_tasks_the_oldest_first() {
-    let mut world = World::at_level_2(Bounds {
+    let mut world = World::at_level_2(Limits {
         payloads_bytes_max: 10,
-        ..Bounds::default()
+        ..Limits::default()
     });
     for text in ["four", "five5"] {
         give_up(&mut world, text);
@@ -92,9 +92,9 @@ fn a_task_that_was_discarded_at_level_1_has_no_payload() {
 
 #[test]
 fn a_store_full_of_rows_forgets_completed_tasks_before_discarded_ones() {
-    let mut world = World::at_level_2(Bounds {
+    let mut world = World::at_level_2(Limits {
         task_rows_max: 32,
-        ..Bounds::default()
+        ..Limits::default()
     });
     give_up(&mut world, "dead");
     for n in 0..100 {
@@ -116,9 +116,9 @@ fn a_store_full_of_rows_forgets_completed_tasks_before_discarded_ones() {
 /// A caller that got no answer creates its task again, which must not run twice.
 #[test]
 fn a_store_full_of_discarded_tasks_keeps_new_results_for_a_minute() {
-    let mut world = World::at_level_2(Bounds {
+    let mut world = World::at_level_2(Limits {
         task_rows_max: 32,
-        ..Bounds::default()
+        ..Limits::default()
     });
     for n in 0..32 {
         give_up(&mut world, &format!("d{n}"));
@@ -292,11 +292,11 @@ fn the_age_of_a_queue_counts_from_when_a_task_became_available() {
         .expect("released");
     world.pass(300);
     assert_eq!(age(&world), 300);
-    let past = NewTask {
+    let history = NewTask {
         not_before_ms: 1_700_000_000,
         ..task("b")
     };
-    world.create("p", vec![past]).remove(0).expect("created");
+    world.create("p", vec![history]).remove(0).expect("created");
     let stats = world
         .state
         .queue_stats(&name("ns"), &name("p"), world.wall_time_ms + 40);

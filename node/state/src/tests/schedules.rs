@@ -3,16 +3,15 @@
 use prost::Message;
 use taskstore_api::v1;
 
-use super::super::command::{Extras, TaskState};
-use super::super::schedule::command::{Change, Set, Tick};
-use super::super::schedule::row::ScheduleRow;
 use super::*;
+use crate::commands::{ScheduleChange, SetSchedule};
+use crate::model::{ScheduleRow, ScheduleTick, TaskOptions, TaskState};
 use crate::testing::golden::Golden;
 use limits::SCHEDULE_RETRY_MS;
 
 const HOUR: u64 = 3_600_000;
 
-fn world(bounds: Bounds) -> World {
+fn world(bounds: Limits) -> World {
     let mut world = World::with(bounds);
     world.one(Command::SetLevel(3));
     world
@@ -33,7 +32,7 @@ fn hourly(payload: &str) -> v1::Schedule {
 }
 
 fn set(name: &str, schedule: v1::Schedule, next_ms: u64) -> Command {
-    Command::Schedule(Change::Set(Set {
+    Command::Schedule(ScheduleChange::Set(SetSchedule {
         namespace: super::name("ns"),
         name: super::name(name),
         definition: schedule.encode_to_vec().into(),
@@ -42,19 +41,19 @@ fn set(name: &str, schedule: v1::Schedule, next_ms: u64) -> Command {
 }
 
 /// What a leader proposes that has seen this row.
-fn tick(row: &ScheduleRow, next_ms: u64) -> Tick {
+fn tick(row: &ScheduleRow, next_ms: u64) -> ScheduleTick {
     let task = NewTask {
         id: row.task_id(row.next_ms),
         ..task("payload")
     };
-    Tick {
+    ScheduleTick {
         name: row.name.clone(),
         revision: row.revision,
         next_ms,
         create: CreateTasks {
             namespace: name("ns"),
             queue: name("q"),
-            tasks: vec![(task, Extras::default()).into()],
+            tasks: vec![(task, TaskOptions::default()).into()],
         },
     }
 }
@@ -69,8 +68,8 @@ impl World {
         done
     }
 
-    fn ticks(&mut self, ticks: &[Tick]) {
-        let ticks = Command::Schedule(Change::Tick(ticks.to_vec()));
+    fn ticks(&mut self, ticks: &[ScheduleTick]) {
+        let ticks = Command::Schedule(ScheduleChange::Tick(ticks.to_vec()));
         assert_eq!(self.one(ticks), Outcome::Done);
         self.check();
     }
@@ -83,7 +82,7 @@ impl World {
 
 #[test]
 fn a_tick_that_two_leaders_propose_is_done_once() {
-    let mut world = world(Bounds::default());
+    let mut world = world(Limits::default());
     let first_ms = START_MS + HOUR;
     let row = world
         .schedule(set("s", hourly("a"), first_ms))
@@ -103,7 +102,7 @@ fn a_tick_that_two_leaders_propose_is_done_once() {
 
 #[test]
 fn a_tick_of_a_schedule_that_was_changed_or_deleted_does_nothing() {
-    let mut world = world(Bounds::default());
+    let mut world = world(Limits::default());
     let first_ms = START_MS + HOUR;
     let seen = world
         .schedule(set("s", hourly("a"), first_ms))
@@ -115,7 +114,7 @@ fn a_tick_of_a_schedule_that_was_changed_or_deleted_does_nothing() {
     assert_eq!(world.row("s"), now);
     let (namespace, name) = (name("ns"), name("s"));
     let delete = || {
-        Command::Schedule(Change::Delete {
+        Command::Schedule(ScheduleChange::Delete {
             namespace: namespace.clone(),
             name: name.clone(),
         })
@@ -131,7 +130,7 @@ fn a_tick_of_a_schedule_that_was_changed_or_deleted_does_nothing() {
 
 #[test]
 fn a_schedule_keeps_its_next_tick_unless_its_times_change() {
-    let mut world = world(Bounds::default());
+    let mut world = world(Limits::default());
     let before = world.schedule(set("s", hourly("a"), START_MS + 5));
     let again = world.schedule(set("s", hourly("a"), START_MS + 9));
     assert_eq!(again, before, "nothing has changed");
@@ -156,7 +155,7 @@ fn a_schedule_keeps_its_next_tick_unless_its_times_change() {
 
 #[test]
 fn a_tick_whose_id_or_unique_key_another_task_has_is_only_noted() {
-    let mut world = world(Bounds::default());
+    let mut world = world(Limits::default());
     let first_ms = START_MS + HOUR;
     let row = world
         .schedule(set("s", hourly("a"), first_ms))
@@ -166,7 +165,7 @@ fn a_tick_whose_id_or_unique_key_another_task_has_is_only_noted() {
     let row = world.row("s");
     assert_eq!((row.next_ms.0, row.last_ms.0), (first_ms + HOUR, 0));
 
-    let unique = Unique {
+    let unique = UniqueKey {
         key: "k".into(),
         running: true,
         replace: false,
@@ -182,9 +181,9 @@ fn a_tick_whose_id_or_unique_key_another_task_has_is_only_noted() {
 
 #[test]
 fn a_full_store_creates_the_task_of_a_tick_once_there_is_room() {
-    let mut world = world(Bounds {
+    let mut world = world(Limits {
         payloads_bytes_max: 10,
-        ..Bounds::default()
+        ..Limits::default()
     });
     let first_ms = START_MS + HOUR;
     let row = world
@@ -206,10 +205,10 @@ fn a_full_store_creates_the_task_of_a_tick_once_there_is_room() {
     assert!(world.get(&format!("s-{first_ms}")).is_some());
 }
 
-/// The leader computes the next tick anew then.
+/// The leader computes the next tick from_start then.
 #[test]
 fn a_schedule_is_looked_at_in_time_after_a_clock_that_was_a_year_ahead() {
-    let mut world = world(Bounds::default());
+    let mut world = world(Limits::default());
     let year = 365 * 24 * HOUR;
     world.wall_time_ms += year;
     let next_ms = world.wall_time_ms + HOUR;
@@ -233,12 +232,12 @@ fn a_schedule_is_looked_at_in_time_after_a_clock_that_was_a_year_ahead() {
 #[test]
 fn schedules_have_bounds_and_pages() {
     let bytes = hourly("a").encode_to_vec().len() as u64 + 1;
-    let mut world = world(Bounds {
+    let mut world = world(Limits {
         schedules_max: 3,
         schedules_bytes_max: 3 * bytes,
-        ..Bounds::default()
+        ..Limits::default()
     });
-    let other = Command::Schedule(Change::Set(Set {
+    let other = Command::Schedule(ScheduleChange::Set(SetSchedule {
         namespace: name("other"),
         name: name("a"),
         definition: Default::default(),
@@ -286,21 +285,21 @@ fn encodings_of_schedules_are_the_bytes_that_were_agreed_on() {
         last_ms: WallTime(5),
         definition: Bytes::from_static(b"d"),
     };
-    let set = Set {
+    let set = SetSchedule {
         namespace: name("ns"),
         name: name("s"),
         definition: Bytes::from_static(b"d"),
         next_ms: 3,
     };
-    let delete = Change::Delete {
+    let delete = ScheduleChange::Delete {
         namespace: name("ns"),
         name: name("s"),
     };
-    golden.line("set", Change::Set(set));
+    golden.line("set", ScheduleChange::Set(set));
     golden.line("delete", delete);
     let mut tick = tick(&row, 6);
     tick.create.tasks[0].task.payload_hash = [7; 16];
-    golden.line("tick", Change::Tick(vec![tick]));
+    golden.line("tick", ScheduleChange::Tick(vec![tick]));
     golden.line("row", row);
     golden.check(include_str!("schedules.txt"));
 }
@@ -308,13 +307,13 @@ fn encodings_of_schedules_are_the_bytes_that_were_agreed_on() {
 /// A task that failed has the unique key while it waits for its next attempt.
 #[test]
 fn the_tick_after_a_failure_brings_a_run() {
-    for (level, stands) in [(4, TaskState::Retryable), (5, TaskState::Available)] {
-        let mut world = World::at_level(level, Bounds::default());
+    for (level, state_now) in [(4, TaskState::Retryable), (5, TaskState::Available)] {
+        let mut world = World::at_level(level, Limits::default());
         let first_ms = START_MS + HOUR;
         let row = world
             .schedule(set("s", hourly("a"), first_ms))
             .expect("set");
-        let unique = Unique {
+        let unique = UniqueKey {
             key: "clean-up".into(),
             running: true,
             replace: false,
@@ -337,31 +336,31 @@ fn the_tick_after_a_failure_brings_a_run() {
         world.ticks(&[unique_tick(&row)]);
         assert_eq!(world.state.task_rows(), 1);
         let state = world.get(&text).map(|task| task.state);
-        assert_eq!(state, Some(stands), "at level {level}");
+        assert_eq!(state, Some(state_now), "at level {level}");
     }
 }
 
 #[test]
 fn a_tick_into_a_full_queue_is_retried() {
     for (max_length, max_bytes) in [(1, 0), (0, 1)] {
-        let mut world = World::at_level(crate::FEATURE_LEVEL, Bounds::default());
+        let mut world = World::at_level(crate::model::FEATURE_LEVEL, Limits::default());
         let configure = |max_length, max_bytes| {
             let settings = v1::QueueRules {
                 max_length,
                 max_bytes,
                 ..Default::default()
             };
-            Command::SetRules(crate::command::SetRules {
+            Command::ConfigureQueue(crate::commands::ConfigureQueue {
                 namespace: name("ns"),
                 queue: name("q"),
-                change: RulesChange::Rules(crate::encoded::Encoded(settings)),
+                change: SettingsChange::Settings(crate::model::Encoded(settings)),
             })
         };
         let propose = |world: &mut World| {
             let mut tick = tick(&world.row("s"), START_MS + 2 * HOUR);
             let id = tick.create.tasks[0].task.id.to_string();
             tick.create.tasks = vec![creation(&id, Default::default())];
-            world.one(Command::Schedule(Change::TickAll(vec![tick])));
+            world.one(Command::Schedule(ScheduleChange::TickAll(vec![tick])));
         };
         world.create("q", vec![task("a")]);
         world.one(configure(max_length, max_bytes));

@@ -1,7 +1,7 @@
 //! Settle and extend: fenced by the token, once by the token.
 
-use super::super::command::{Rejection, TaskState};
 use super::*;
+use crate::model::{Rejection, TaskState};
 
 fn running(world: &mut World) -> Token {
     world.create("q", vec![task("a")]);
@@ -157,9 +157,9 @@ fn the_worker_may_name_the_wait_itself() {
 
 #[test]
 fn errors_of_tasks_that_stay_cannot_fill_the_store() {
-    let mut world = World::with(Bounds {
+    let mut world = World::with(Limits {
         results_bytes_max: 8_192,
-        ..Bounds::default()
+        ..Limits::default()
     });
     let mut kept = Vec::new();
     for id in ["a", "b"] {

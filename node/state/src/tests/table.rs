@@ -1,8 +1,8 @@
-//! Every state × every command: what is answered and where the task stands then.
+//! Every state × every command: what is answered and where the task state_now then.
 
-use super::super::command::{Rejection, SettleAction, TaskState};
-use super::super::id::Token;
 use super::*;
+use crate::commands::SettleAction;
+use crate::model::{Rejection, TaskState, Token};
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum From {
@@ -15,7 +15,7 @@ enum From {
     Discarded,
 }
 
-/// From where, what is answered, where the task stands then.
+/// From where, what is answered, where the task state_now then.
 type Row = (From, &'static str, &'static str);
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -40,7 +40,7 @@ enum Do {
 fn world(from: From, level: u32) -> (World, Token) {
     let mut world = match level {
         1 => World::new(),
-        _ => World::at_level_2(Bounds::default()),
+        _ => World::at_level_2(Limits::default()),
     };
     let mut token = Token(0);
     let mut new = task("t");
@@ -71,7 +71,7 @@ fn short(result: Result<TaskState, Rejection>) -> String {
         Err(Rejection::TaskNotFound { .. }) => "not found".into(),
         Err(Rejection::LeaseLost { .. }) => "lost".into(),
         Err(Rejection::Duplicate { .. }) => "duplicate".into(),
-        Err(Rejection::GivenUp { .. }) => "given up".into(),
+        Err(Rejection::AlreadyEnded { .. }) => "given up".into(),
         Err(Rejection::WrongState { .. }) => "wrong state".into(),
         Err(other) => format!("{other:?}"),
     }
@@ -130,7 +130,7 @@ fn act(from: From, what: Do, level: u32) -> (String, String) {
             world.tick();
             String::new()
         }
-        Do::Act(action) => short(world.act("t", action).map(|stands| stands.state)),
+        Do::Act(action) => short(world.act("t", action).map(|state_now| state_now.state)),
     };
     world.check();
     (

@@ -1,10 +1,10 @@
 //! Unique tasks: one waits at a time, and no transition is held up by another task of its key.
 
-use super::super::command::{Rejection, TaskState};
 use super::*;
+use crate::model::{Rejection, TaskState};
 
-fn unique(key: &str) -> Unique {
-    Unique {
+fn unique(key: &str) -> UniqueKey {
+    UniqueKey {
         key: key.into(),
         running: false,
         replace: false,
@@ -12,7 +12,7 @@ fn unique(key: &str) -> Unique {
 }
 
 fn world() -> World {
-    World::at_level_2(Bounds::default())
+    World::at_level_2(Limits::default())
 }
 
 fn state(world: &World, text: &str) -> Option<TaskState> {
@@ -31,7 +31,7 @@ fn a_second_task_with_the_key_is_the_first_one_as_long_as_that_waits() {
     world.check();
 
     let token = world.claim(claim_of(&["q"], "c", 1)).remove(0).token;
-    let running = Unique {
+    let running = UniqueKey {
         running: true,
         ..unique("k")
     };
@@ -46,7 +46,7 @@ fn a_second_task_with_the_key_is_the_first_one_as_long_as_that_waits() {
 #[test]
 fn a_task_that_waits_gives_way_to_the_one_that_replaces_it() {
     let mut world = world();
-    let replace = || Unique {
+    let replace = || UniqueKey {
         replace: true,
         ..unique("k")
     };
@@ -79,8 +79,8 @@ fn retries_of_tasks_with_one_key_do_not_hold_each_other_up() {
     world.create_unique("b", unique("k")).expect("created");
     let second = world.claim(claim_of(&["q"], "d", 1)).remove(0).token;
     for (text, token) in [("a", first), ("b", second)] {
-        let stands = world.settle(text, token, fail()).expect("settled");
-        assert_eq!(stands.state, TaskState::Retryable);
+        let state_now = world.settle(text, token, fail()).expect("settled");
+        assert_eq!(state_now.state, TaskState::Retryable);
     }
     world.pass(2_000);
     assert_eq!(world.claim(claim_of(&["q"], "e", 9)).len(), 2);

@@ -1,9 +1,9 @@
 //! Claims in the model: priorities, fair queuing, FIFO groups, pause, and concurrency and rate limits.
 
 use super::{Model, Task};
-use crate::At;
-use crate::command::TaskState::*;
-use crate::command::{Claim, Outcome};
+use crate::commands::{Claim, Outcome};
+use crate::model::LogPosition;
+use crate::model::TaskState::*;
 
 /// The id, token and remaining lease of a claimed task.
 pub type Leased = (String, u64, u64);
@@ -20,7 +20,12 @@ impl Task {
 }
 
 impl Model {
-    pub(super) fn claim(&mut self, at: At, claim: &Claim, actual: &Outcome) -> Vec<Leased> {
+    pub(super) fn claim(
+        &mut self,
+        at: LogPosition,
+        claim: &Claim,
+        actual: &Outcome,
+    ) -> Vec<Leased> {
         let Outcome::Claimed(actual) = actual else {
             panic!("a claim returned {actual:?}");
         };

@@ -2,24 +2,26 @@
 
 use super::outcome::{Creation, Reason};
 use super::{Model, Task};
-use crate::At;
-use crate::command::TaskState::*;
-use crate::command::{Extras, Lease, NewTask, QueueLimit, Settle};
-use crate::id::Name;
-use crate::record::command::{Effect, Write};
+use crate::commands::{Effect, Lease, Settle, Write};
+use crate::model::TaskState::*;
+use crate::model::{LogPosition, Name, NewTask, QueueLimit, TaskOptions};
 
 impl Model {
     pub(super) fn create(
         &mut self,
         queue: &Name,
         new: &NewTask,
-        extras: &Extras,
+        extras: &TaskOptions,
     ) -> Result<Creation, Reason> {
         self.within_limits(queue, new, |model| model.insert(queue, new, extras))
     }
 
     /// A transaction that settles a task and creates its successor.
-    pub(super) fn settle_and_create(&mut self, at: At, write: &Write) -> Result<(), Reason> {
+    pub(super) fn settle_and_create(
+        &mut self,
+        at: LogPosition,
+        write: &Write,
+    ) -> Result<(), Reason> {
         let [Effect::Settle(settle), Effect::CreateTask(create)] = &write.effects[..] else {
             unreachable!("no history has {write:?}");
         };
@@ -68,10 +70,15 @@ impl Model {
         Ok(result)
     }
 
-    fn insert(&mut self, queue: &Name, new: &NewTask, extras: &Extras) -> Result<Creation, Reason> {
+    fn insert(
+        &mut self,
+        queue: &Name,
+        new: &NewTask,
+        extras: &TaskOptions,
+    ) -> Result<Creation, Reason> {
         let body = format!("{queue} {new:?}");
         let key = extras.unique.as_ref().map(|unique| unique.key.clone());
-        let named_parent = extras.tie.parent.as_ref();
+        let named_parent = extras.links.parent.as_ref();
         let parent = named_parent.map(|id| Some(self.tasks[self.find(&id.to_string())?].clone()));
         if let Some(at) = self.find(&new.id.to_string()) {
             let task = &self.tasks[at];
@@ -85,7 +92,7 @@ impl Model {
             if task.body != body
                 || !has_same_key
                 || !has_same_parent
-                || task.group != *extras.tie.group
+                || task.group != *extras.links.group
             {
                 return Err(Reason::Duplicate);
             }
@@ -139,7 +146,7 @@ impl Model {
             lease_ms: new.lease_ms,
             attempts_max: new.attempts_max,
             key,
-            group: extras.tie.group.to_string(),
+            group: extras.links.group.to_string(),
             parent,
             timeout_ms: details.run_ms_max,
             start_by: details.start_by_ms.0,

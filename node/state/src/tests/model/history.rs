@@ -4,14 +4,14 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use taskstore_api::v1::{self, QueueRules};
 
-use crate::command::{
-    Act, Action, Claim, Command, Create, CreateTasks, Creation, Extend, Lease, NewTask, Outcome,
-    RulesChange, SetRules, Settle, SettleAction, Target, TaskState, Unique,
+use crate::commands::{
+    Action, Claim, Command, ConfigureQueue, Effect, Extend, Lease, Outcome, SettingsChange, Settle,
+    SettleAction, SettleTask, Target, TaskAction,
 };
-use crate::encoded::Encoded;
-use crate::id::{Name, Token};
-use crate::record::command::Effect;
-use crate::record::effects::{CreateTask, SettleTask};
+use crate::legacy::LegacyCreate;
+use crate::model::{
+    CreateEffect, CreateTasks, Creation, Encoded, Name, NewTask, TaskState, Token, UniqueKey,
+};
 use crate::testing::{START_MS, World, claim_of, complete, discard, fail, id, name, records, task};
 
 /// Few ids, so that steps often meet the same task.
@@ -325,7 +325,7 @@ impl Step {
         let (namespace, wall_ms) = (name("ns"), world.wall_time_ms);
         let configure = |queue, change| {
             let (namespace, queue) = (name("ns"), queue_name(queue));
-            Command::SetRules(SetRules {
+            Command::ConfigureQueue(ConfigureQueue {
                 namespace,
                 queue,
                 change,
@@ -341,7 +341,7 @@ impl Step {
                     ..task(&task_id(number))
                 });
                 let (queue, tasks) = (queue_name(queue), tasks.collect());
-                Command::Create(Create {
+                Command::Create(LegacyCreate {
                     namespace,
                     queue,
                     tasks,
@@ -354,7 +354,7 @@ impl Step {
                 replace,
             } => {
                 let key = format!("k{key}");
-                let unique = Some(Unique {
+                let unique = Some(UniqueKey {
                     key,
                     running,
                     replace,
@@ -409,23 +409,23 @@ impl Step {
                 let (queue, new) = (queue_name(queue), next.creation(0, wall_ms));
                 let effects = vec![
                     Effect::Settle(SettleTask { id, token, action }),
-                    Effect::CreateTask(CreateTask { queue, new }),
+                    Effect::CreateTask(CreateEffect { queue, new }),
                 ];
                 let request_id = format!("{}-{position}", world.index);
                 Command::Write(records::write(&request_id, Vec::new(), effects))
             }
             Step::Act(number, action) => {
                 let target = Target::Ids(vec![id(&task_id(number))]);
-                Command::Act(Act {
+                Command::Act(TaskAction {
                     namespace,
                     target,
                     action,
                 })
             }
             Step::Configure(queue, settings) => {
-                configure(queue, RulesChange::Rules(Encoded(settings)))
+                configure(queue, SettingsChange::Settings(Encoded(settings)))
             }
-            Step::Pause(queue, paused) => configure(queue, RulesChange::Paused(paused)),
+            Step::Pause(queue, paused) => configure(queue, SettingsChange::Paused(paused)),
             Step::RaiseLevel(level) => Command::SetLevel(level),
             Step::Wait { .. } | Step::SetClockBack(_) | Step::Reload => Command::Tick,
         }

@@ -16,10 +16,10 @@ use std::collections::BTreeMap;
 use taskstore_api::v1::QueueRules;
 
 use self::outcome::{Expected, Reason};
-use crate::command::{
-    Act, Action, Command, Entry, Outcome, RulesChange, SetRules, Target, TaskState,
+use crate::commands::{
+    Action, Command, ConfigureQueue, Entry, Outcome, SettingsChange, Target, TaskAction,
 };
-use crate::{At, Bounds};
+use crate::model::{Limits, LogPosition, TaskState};
 use TaskState::*;
 
 #[derive(Debug, Clone)]
@@ -88,7 +88,7 @@ struct Queue {
 struct Model {
     tasks: Vec<Task>,
     queues: BTreeMap<String, Queue>,
-    bounds: Bounds,
+    bounds: Limits,
     lease: u64,
     wall: u64,
     delay: u64,
@@ -110,7 +110,7 @@ impl Task {
 }
 
 impl Model {
-    fn new(bounds: Bounds) -> Model {
+    fn new(bounds: Limits) -> Model {
         Model {
             tasks: Vec::new(),
             queues: BTreeMap::new(),
@@ -125,7 +125,7 @@ impl Model {
     }
 
     /// `actual` decides only where the semantics leave a choice: between a task with a group and one without.
-    fn apply(&mut self, at: At, entry: &Entry, actual: &[Outcome]) -> Vec<Expected> {
+    fn apply(&mut self, at: LogPosition, entry: &Entry, actual: &[Outcome]) -> Vec<Expected> {
         self.advance(entry);
         let commands = entry.commands.iter().zip(actual);
         let expected = commands.map(|(command, actual)| {
@@ -137,7 +137,7 @@ impl Model {
         expected.collect()
     }
 
-    fn execute(&mut self, at: At, command: &Command, actual: &Outcome) -> Expected {
+    fn execute(&mut self, at: LogPosition, command: &Command, actual: &Outcome) -> Expected {
         match command {
             Command::Create(create) => {
                 let tasks = create.tasks.iter();
@@ -154,7 +154,7 @@ impl Model {
                 Expected::States(settles.iter().map(|one| self.settle(at, one)).collect())
             }
             Command::Extend(extend) => Expected::Extended(self.extend(at, extend)),
-            Command::Act(Act {
+            Command::Act(TaskAction {
                 target: Target::Ids(ids),
                 action,
                 ..
@@ -163,7 +163,7 @@ impl Model {
                 Expected::States(acted.collect())
             }
             Command::Write(write) => Expected::Done(self.settle_and_create(at, write)),
-            Command::SetRules(set) => Expected::Done(self.configure(set)),
+            Command::ConfigureQueue(set) => Expected::Done(self.configure(set)),
             Command::SetLevel(level) => {
                 self.level = self.level.max(*level);
                 Expected::Done(Ok(()))
@@ -286,15 +286,17 @@ impl Model {
         Ok(state)
     }
 
-    fn configure(&mut self, set: &SetRules) -> Result<(), Reason> {
+    fn configure(&mut self, set: &ConfigureQueue) -> Result<(), Reason> {
         let (length, _) = self.length(set.queue.as_str());
         let queue = self.queues.entry(set.queue.to_string()).or_default();
         match &set.change {
-            RulesChange::Paused(paused) => queue.paused = *paused,
-            RulesChange::Rules(new) if new.0.ordered != queue.settings.ordered && length > 0 => {
+            SettingsChange::Paused(paused) => queue.paused = *paused,
+            SettingsChange::Settings(new)
+                if new.0.ordered != queue.settings.ordered && length > 0 =>
+            {
                 return Err(Reason::QueueInUse);
             }
-            RulesChange::Rules(new) => queue.settings = new.0,
+            SettingsChange::Settings(new) => queue.settings = new.0,
         }
         if queue.settings.starts_max == 0 {
             queue.starts.clear();

@@ -1,7 +1,8 @@
 //! The parts of an outcome that the model predicts.
 
 use super::claim::Leased;
-use crate::command::{Outcome, QueueLimit, Rejection, TaskState};
+use crate::commands::Outcome;
+use crate::model::{QueueLimit, Rejection, TaskState};
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Expected {
@@ -43,7 +44,7 @@ fn reason(rejection: Rejection) -> Reason {
         Rejection::PayloadOverQueueLimit { .. } => Reason::TooLarge,
         Rejection::QueueInUse { .. } => Reason::QueueInUse,
         Rejection::ParentStarted { .. } => Reason::ParentStarted,
-        Rejection::GivenUp { .. } => Reason::Dead,
+        Rejection::AlreadyEnded { .. } => Reason::Dead,
         Rejection::WrongState { .. } => Reason::WrongState,
         Rejection::PayloadGone { .. } => Reason::PayloadGone,
         other => panic!("no history is rejected with {other:?}"),

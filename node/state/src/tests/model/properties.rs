@@ -9,9 +9,9 @@ use proptest::test_runner::{RngSeed, TestRunner};
 use super::history::{QUEUES, Step, featured_step, has_claimed, plain_step, settings};
 use super::outcome::Expected;
 use super::{Model, Task};
-use crate::command::{Entry, TaskState};
+use crate::commands::Entry;
+use crate::model::{FEATURE_LEVEL, Limits, LogPosition, TaskState};
 use crate::testing::{World, name, reload};
-use crate::{At, Bounds, FEATURE_LEVEL};
 
 type Checked = Result<(), TestCaseError>;
 
@@ -68,12 +68,12 @@ fn check<S: Strategy>(test: &str, histories: S, property: impl Fn(S::Value) -> C
 }
 
 fn run(payloads_bytes_max: u64, entries: Vec<Vec<Step>>) -> Checked {
-    let bounds = Bounds {
+    let bounds = Limits {
         finished_rows_max: 3,
         finished_age_ms_max: 40_000,
         discarded_age_ms_max: 90_000,
         payloads_bytes_max,
-        ..Bounds::default()
+        ..Limits::default()
     };
     let (mut world, mut model) = (World::with(bounds), Model::new(bounds));
     let (mut tokens, mut last_claim) = (BTreeMap::new(), 0);
@@ -93,10 +93,10 @@ fn run(payloads_bytes_max: u64, entries: Vec<Vec<Step>>) -> Checked {
             commands: commands.collect(),
         };
         check_timers(&world, &model, &entry)?;
-        world.state.take_gained();
+        world.state.take_ready_queues();
 
         let outcomes = world.apply(entry.commands.clone());
-        let expected = model.apply(At::new(1, world.index), &entry, &outcomes);
+        let expected = model.apply(LogPosition::new(1, world.index), &entry, &outcomes);
         if outcomes.iter().any(has_claimed) {
             last_claim = world.index;
         }
@@ -175,15 +175,15 @@ fn compare_tasks(world: &World, model: &Model) -> Checked {
     Ok(())
 }
 
-/// A waiting claim is proposed when its queue is reported as gained and has available tasks. So both must hold whenever
+/// A waiting claim is proposed when its queue is reported as ready_queues and has available tasks. So both must hold whenever
 /// more tasks can be claimed than before.
 fn compare_queues(world: &mut World, model: &Model, last_claimable: &mut [u64]) -> Checked {
-    let (namespace, gained) = (name("ns"), world.state.take_gained());
+    let (namespace, ready_queues) = (name("ns"), world.state.take_ready_queues());
     for (queue, last) in QUEUES.into_iter().zip(last_claimable) {
         let claimable = model.claimable(queue);
         let before = std::mem::replace(last, claimable);
         prop_assert_eq!(world.state.available(&namespace, &name(queue)), claimable);
-        let is_woken = gained.contains(&(namespace.clone(), name(queue)));
+        let is_woken = ready_queues.contains(&(namespace.clone(), name(queue)));
         prop_assert!(
             is_woken || claimable <= before,
             "claims that wait for {queue} are not woken"

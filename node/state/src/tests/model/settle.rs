@@ -2,9 +2,9 @@
 
 use super::outcome::Reason;
 use super::{Model, Task};
-use crate::At;
-use crate::command::TaskState::{self, *};
-use crate::command::{Extend, Lease, Settle, SettleAction};
+use crate::commands::{Extend, Lease, Settle, SettleAction};
+use crate::model::TaskState::*;
+use crate::model::{LogPosition, TaskState};
 use crate::testing::back_off_ms;
 
 const COMPLETE: u8 = 0;
@@ -20,7 +20,7 @@ fn kind(action: &SettleAction) -> u8 {
 }
 
 impl Model {
-    pub(super) fn settle(&mut self, at: At, settle: &Settle) -> Result<TaskState, Reason> {
+    pub(super) fn settle(&mut self, at: LogPosition, settle: &Settle) -> Result<TaskState, Reason> {
         let mut task = match self.holder_of(at, settle) {
             Err(Reason::LeaseLost) => return self.repeated(settle),
             task => task?,
@@ -32,7 +32,7 @@ impl Model {
     }
 
     /// The task, if the lease may settle it.
-    pub(super) fn holder_of(&self, at: At, settle: &Settle) -> Result<Task, Reason> {
+    pub(super) fn holder_of(&self, at: LogPosition, settle: &Settle) -> Result<Task, Reason> {
         self.leased(at, &settle.lease, kind(&settle.action) == COMPLETE)
     }
 
@@ -49,7 +49,7 @@ impl Model {
     }
 
     /// A lease that ran out is still good for as long as nobody else has had the task.
-    fn leased(&self, at: At, lease: &Lease, completes: bool) -> Result<Task, Reason> {
+    fn leased(&self, at: LogPosition, lease: &Lease, completes: bool) -> Result<Task, Reason> {
         let task = &self.tasks[self.find(&lease.id.to_string()).ok_or(Reason::NotFound)?];
         let has_settled = task.settled.is_some_and(|last| last.0 == task.token);
         let may_be_late = self.level >= 2 && task.token > 0 && !has_settled;
@@ -89,7 +89,7 @@ impl Model {
         task.settled = Some((task.token, kind(action), task.state));
     }
 
-    pub(super) fn extend(&mut self, at: At, extend: &Extend) -> Result<u64, Reason> {
+    pub(super) fn extend(&mut self, at: LogPosition, extend: &Extend) -> Result<u64, Reason> {
         let mut task = self.leased(at, &extend.lease, false)?;
         let times_out = task.times_out.unwrap_or(u64::MAX);
         if times_out <= self.lease || task.state != Running && !self.may_run(&task) {

@@ -1,8 +1,9 @@
 //! What the model does as time passes: leases run out, tasks fall due or expire, and old ones are deleted.
 
 use super::{Model, Task};
-use crate::command::TaskState::*;
-use crate::command::{Entry, SettleAction};
+use crate::commands::{Entry, SettleAction};
+use crate::model::TaskState::*;
+use crate::model::failure;
 use crate::testing::back_off_ms;
 
 impl Model {
@@ -43,7 +44,7 @@ impl Model {
     fn end_attempt(&self, task: &mut Task) {
         if task.times_out.is_some_and(|at| at <= self.lease) {
             let timeout = SettleAction::Fail {
-                error: crate::task::failure::shown(crate::task::failure::RAN_TOO_LONG),
+                error: failure::message(failure::TIMED_OUT),
                 retry_after_ms: None,
                 discard: false,
             };
@@ -73,7 +74,7 @@ impl Model {
         for at in 0..self.tasks.len() {
             if self.tasks[at].is_unfinished() && self.is_expired(&self.tasks[at]) {
                 let mut task = self.tasks[at].clone();
-                let error = crate::task::failure::shown(crate::task::failure::TOO_LATE);
+                let error = failure::message(failure::EXPIRED);
                 self.record_error(&mut task, &error);
                 self.discard(&mut task);
                 self.put(task);

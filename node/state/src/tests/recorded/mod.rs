@@ -5,9 +5,8 @@
 //! recorded with the first release of that level. Each later one has to come to the same hash after every entry.
 
 use super::*;
-use crate::FEATURE_LEVEL;
-use crate::command::{Filter, TaskState};
-use crate::id::Key;
+use crate::commands::TaskFilter;
+use crate::model::{FEATURE_LEVEL, Key, TaskState};
 
 mod player;
 
@@ -17,8 +16,8 @@ use self::player::Player;
 type Recorded = (Vec<u8>, u64);
 
 /// So small that the random commands reach every one of them.
-fn bounds() -> Bounds {
-    Bounds {
+fn bounds() -> Limits {
+    Limits {
         task_rows_max: 150,
         queues_max: 12,
         payloads_bytes_max: 600,
@@ -32,12 +31,12 @@ fn bounds() -> Bounds {
         namespaces_max: 6,
         records_max: 40,
         records_bytes_max: 150,
-        marks_max: 20,
-        marks_bytes_max: 3_000,
+        tombstones_max: 20,
+        tombstone_bytes_max: 3_000,
         writes_bytes_max: 7_000,
         schedules_max: 8,
         schedules_bytes_max: 90,
-        ..Bounds::default()
+        ..Limits::default()
     }
 }
 
@@ -64,7 +63,7 @@ fn recorded_entries_lead_to_the_states_that_they_led_to() {
         for (place, (entry, hash)) in log.into_iter().enumerate() {
             let entry: Entry = postcard::from_bytes(&entry).expect("an entry of this release");
             commands += entry.commands.len();
-            let at = At::new(1, place as u64 + 1);
+            let at = LogPosition::new(1, place as u64 + 1);
             state.apply(at, entry, &mut effects).expect("a known level");
             assert_eq!(half_hash(&state), hash, "level {level}, entry {place}");
         }
@@ -80,7 +79,7 @@ fn recorded_entries_lead_to_the_states_that_they_led_to() {
             commands: vec![Command::SetLevel(FEATURE_LEVEL)],
         };
         state
-            .apply(At::new(1, entries + 1), raise, &mut effects)
+            .apply(LogPosition::new(1, entries + 1), raise, &mut effects)
             .expect("a known level");
         assert_eq!(state.feature_level(), FEATURE_LEVEL);
         assert!(state.access().is_none() && reload(&state).access().is_none());
@@ -130,7 +129,7 @@ fn random_entries_leave_a_state_that_can_be_loaded() {
 /// Members that differ in one of these numbers refuse different commands.
 #[test]
 fn the_bounds_of_a_store_are_the_same_in_every_release() {
-    let expected = Bounds {
+    let expected = Limits {
         feature_level_max: FEATURE_LEVEL,
         task_rows_max: 4_000_000,
         queues_max: 100_000,
@@ -146,11 +145,11 @@ fn the_bounds_of_a_store_are_the_same_in_every_release() {
         namespaces_max: 100_000,
         records_max: 2_000_000,
         records_bytes_max: 256 << 20,
-        marks_max: 1_000_000,
-        marks_bytes_max: 64 << 20,
+        tombstones_max: 1_000_000,
+        tombstone_bytes_max: 64 << 20,
         writes_bytes_max: 256 << 20,
         schedules_max: 100_000,
         schedules_bytes_max: 64 << 20,
     };
-    assert_eq!(Bounds::default(), expected);
+    assert_eq!(Limits::default(), expected);
 }

@@ -5,17 +5,15 @@ use prost::Message;
 use taskstore_api::v1;
 
 use super::*;
-use crate::access::guard::Called;
-use crate::access::pattern::Pattern;
-use crate::access::row::AccessRow;
-use crate::access::{Access, Caller, Right, Rule};
-use crate::command::{Creation, ReserveMembers, RulesChange, Selection, SetRules, Tie};
-use crate::encoded::Encoded;
-use crate::record::command::{Condition, Effect, Held, Write};
-use crate::record::effects::{
-    Acquire, Add, CreateTask, Delete, ExtendLease, Put, Release, SettleTask,
+use crate::commands::{
+    Acquire, Add, Condition, ConfigureQueue, Delete, Effect, ExtendLease, HeldLease, Put, Release,
+    ReserveMembers, ScheduleChange, SetSchedule, SettingsChange, SettleTask, WithCaller, Write,
 };
-use crate::schedule::command::{Change, Set, Tick};
+use crate::model::{
+    AccessPolicy, AccessRow, AccessRule, Caller, CreateEffect, Creation, Encoded, Links, Pattern,
+    Permission, ScheduleTick,
+};
+use crate::query::Selection;
 use crate::testing::records::key;
 
 pub struct Player {
@@ -63,22 +61,22 @@ impl Player {
         if world.state.feature_level() < 5 || self.below(6) > 0 {
             return command;
         }
-        Command::Called(Called {
+        Command::WithCaller(WithCaller {
             by: Caller::Token(self.one_of(&["web", "other"]).into()),
             command: Box::new(command),
         })
     }
 
     fn access(&mut self) -> Box<AccessRow> {
-        let rules = self.some(3, |player| Rule {
+        let rules = self.some(3, |player| AccessRule {
             to: vec![Caller::Token("web".into())],
-            may: player.some(4, |player| player.one_of(&Right::ALL)),
+            may: player.some(4, |player| player.one_of(&Permission::ALL)),
             queues: Pattern::parse(player.one_of(&["p", "*"])).map(|pattern| vec![pattern]),
             keys: Pattern::parse(player.one_of(&["1*", "*"])).map(|pattern| vec![pattern]),
             namespaces: player.some(2, Player::namespace),
         });
         Box::new(AccessRow {
-            access: Access { rules },
+            access: AccessPolicy { rules },
             ..AccessRow::default()
         })
     }
@@ -115,7 +113,7 @@ impl Player {
                 count: self.below(70),
                 above: self.below(500),
             }),
-            3..13 => Command::Create(Create {
+            3..13 => Command::Create(LegacyCreate {
                 namespace: self.namespace(),
                 queue: self.queue(),
                 tasks: self.some(3, |player| player.task(world)),
@@ -139,15 +137,15 @@ impl Player {
                 namespace: self.namespace(),
                 queue: self.queue(),
                 tasks: self.some(3, |player| {
-                    (player.task(world), (player.unique(), player.tie()).into()).into()
+                    (player.task(world), (player.unique(), player.links()).into()).into()
                 }),
             }),
-            88..93 => Command::SetRules(SetRules {
+            88..93 => Command::ConfigureQueue(ConfigureQueue {
                 namespace: self.namespace(),
                 queue: self.queue(),
                 change: match self.below(4) {
-                    0 => RulesChange::Paused(self.coin()),
-                    _ => RulesChange::Rules(Encoded(v1::QueueRules {
+                    0 => SettingsChange::Paused(self.coin()),
+                    _ => SettingsChange::Settings(Encoded(v1::QueueRules {
                         ordered: level >= 5 && self.below(4) == 0,
                         max_length: self.one_of(&[0, 0, 8]) * u64::from(level >= 6),
                         max_bytes: self.one_of(&[0, 0, 40]) * u64::from(level >= 6),
@@ -174,7 +172,7 @@ impl Player {
 
     fn message(&mut self, world: &World) -> v1::NewTask {
         let now_ms = world.wall_time_ms;
-        let (task, unique, tie) = (self.task(world), self.unique(), self.tie());
+        let (task, unique, links) = (self.task(world), self.unique(), self.links());
         v1::NewTask {
             id: task.id.to_string(),
             kind: task.kind,
@@ -186,8 +184,8 @@ impl Player {
             unique_running: unique.as_ref().is_some_and(|unique| unique.running),
             replace: unique.as_ref().is_some_and(|unique| unique.replace),
             unique_key: unique.map(|unique| unique.key).unwrap_or_default(),
-            group: tie.group.to_string(),
-            parent: tie.parent.map(|id| id.to_string()).unwrap_or_default(),
+            group: links.group.to_string(),
+            parent: links.parent.map(|id| id.to_string()).unwrap_or_default(),
             labels: self.labels(),
             run_ms_max: self.one_of(&[0, 0, 2_000]),
             start_by_ms: self.one_of(&[0, 0, now_ms + 3_000]),
@@ -259,24 +257,24 @@ impl Player {
             not_before_ms: self.one_of(&[0, 0, 0, now_ms - 5_000, now_ms + 4_000, START_MS]),
             lease_ms: self.one_of(&[1_000, 5_000]),
             attempts_max: self.below(4),
-            payload_hash: crate::hash::of_payload(text.as_bytes()),
+            payload_hash: crate::model::payload_hash(text.as_bytes()),
             payload: text.into(),
         }
     }
 
-    fn unique(&mut self) -> Option<Unique> {
+    fn unique(&mut self) -> Option<UniqueKey> {
         let has_one = self.coin();
-        has_one.then(|| Unique {
+        has_one.then(|| UniqueKey {
             key: self.below(6).to_string(),
             running: self.coin(),
             replace: self.coin(),
         })
     }
 
-    fn tie(&mut self) -> Tie {
+    fn links(&mut self) -> Links {
         let group = self.one_of(&["", "", "g", "h"]);
         let has_parent = self.below(3) == 0;
-        Tie {
+        Links {
             group: group.into(),
             parent: has_parent.then(|| self.id()),
         }
@@ -335,7 +333,7 @@ impl Player {
 
     fn act(&mut self, world: &World) -> Command {
         let target = match self.below(6) {
-            0 => Target::Filter(Filter {
+            0 => Target::Filter(TaskFilter {
                 queue: self.queue(),
                 selection: Selection {
                     states: self.some(2, |player| {
@@ -357,7 +355,7 @@ impl Player {
             }),
             _ => Target::Ids(self.some(3, Player::id)),
         };
-        Command::Act(Act {
+        Command::Act(TaskAction {
             namespace: self.namespace(),
             target,
             action: self.one_of(&[Action::Run, Action::Run, Action::Cancel, Action::Delete]),
@@ -380,19 +378,19 @@ impl Player {
         }
     }
 
-    fn schedule(&mut self, world: &World) -> Change {
+    fn schedule(&mut self, world: &World) -> ScheduleChange {
         let now_ms = world.wall_time_ms;
         let (namespace, name) = (self.namespace(), self.below(12).to_string());
         let name = super::name(&name);
         match self.below(8) {
-            0 => Change::Delete { namespace, name },
+            0 => ScheduleChange::Delete { namespace, name },
             1..4 => {
                 let schedule = v1::Schedule {
                     queue: self.one_of(&QUEUES).into(),
                     every_ms: self.one_of(&[2_000, 9_000]),
                     ..Default::default()
                 };
-                Change::Set(Set {
+                ScheduleChange::Set(SetSchedule {
                     namespace,
                     name,
                     definition: schedule.encode_to_vec().into(),
@@ -408,7 +406,7 @@ impl Player {
                     message.parent.clear();
                     let mut new = Creation::new(message);
                     new.extras.details.take_if(|_| is_first_level);
-                    Tick {
+                    ScheduleTick {
                         name: row.name.clone(),
                         revision: row.revision - u64::from(self.below(10) == 0),
                         next_ms: now_ms + 2_000,
@@ -420,8 +418,8 @@ impl Player {
                     }
                 });
                 match is_first_level {
-                    true => Change::Tick(ticks.collect()),
-                    false => Change::TickAll(ticks.collect()),
+                    true => ScheduleChange::Tick(ticks.collect()),
+                    false => ScheduleChange::TickAll(ticks.collect()),
                 }
             }
         }
@@ -461,13 +459,13 @@ impl Player {
         (key, revision, Token(token.saturating_sub(less)))
     }
 
-    fn held(&mut self, world: &World, namespace: &Name) -> Held {
+    fn held(&mut self, world: &World, namespace: &Name) -> HeldLease {
         if self.coin() {
             let (key, _, token) = self.key(world, namespace);
-            return Held::Record { key, token };
+            return HeldLease::Record { key, token };
         }
         let Lease { id, token, .. } = self.lease();
-        Held::Task { id, token }
+        HeldLease::Task { id, token }
     }
 
     fn condition(&mut self, world: &World, namespace: &Name) -> Condition {
@@ -517,17 +515,17 @@ impl Player {
                 let action = self.settle_action(2);
                 Effect::Settle(SettleTask { id, token, action })
             }
-            16 => Effect::Create(CreateTask {
+            16 => Effect::Create(CreateEffect {
                 queue: self.queue(),
                 new: (self.task(world), self.unique().into()).into(),
             }),
-            20.. => Effect::CreateTask(CreateTask {
+            20.. => Effect::CreateTask(CreateEffect {
                 queue: self.queue(),
                 new: Creation::new(self.message(world)),
             }),
-            _ => Effect::CreateTied(CreateTask {
+            _ => Effect::CreateTied(CreateEffect {
                 queue: self.queue(),
-                new: (self.task(world), (self.unique(), self.tie()).into()).into(),
+                new: (self.task(world), (self.unique(), self.links()).into()).into(),
             }),
         }
     }

@@ -4,8 +4,8 @@ use super::*;
 
 fn is_full(answer: Answer, place: u32, what: &str) -> bool {
     match answer {
-        Err(Refused {
-            at: Some(Part::Effect(at)),
+        Err(WriteRejection {
+            at: Some(WritePart::Effect(at)),
             why: Rejection::Full { bound },
         }) => at == place && bound.contains(what),
         _ => false,
@@ -14,18 +14,18 @@ fn is_full(answer: Answer, place: u32, what: &str) -> bool {
 
 #[test]
 fn a_full_store_refuses_new_records_and_takes_all_else() {
-    let mut world = World::of_records_with(Bounds {
+    let mut world = World::of_records_with(Limits {
         records_max: 3,
-        ..Bounds::default()
+        ..Limits::default()
     });
     let lock = world.done(vec![
         put("a", "1"),
         put("n", "1"),
         acquire("lock", "me", true),
     ]);
-    let create = Effect::Create(CreateTask {
+    let create = Effect::Create(CreateEffect {
         queue: name("q"),
-        new: (task("t"), Extras::default()).into(),
+        new: (task("t"), TaskOptions::default()).into(),
     });
     for effect in [put("b", ""), add("b", 1), acquire("b", "me", true)] {
         let answer = world.write(vec![], vec![create.clone(), effect]);
@@ -50,9 +50,9 @@ fn a_full_store_refuses_new_records_and_takes_all_else() {
 
 #[test]
 fn bytes_of_keys_and_values_are_bound_together() {
-    let mut world = World::of_records_with(Bounds {
+    let mut world = World::of_records_with(Limits {
         records_bytes_max: 10,
-        ..Bounds::default()
+        ..Limits::default()
     });
     world.done(vec![put("a", "1234"), put("b", "1234")]);
     assert!(is_full(
@@ -68,16 +68,16 @@ fn bytes_of_keys_and_values_are_bound_together() {
 
 #[test]
 fn the_tasks_of_a_write_must_fit_in_together() {
-    let mut world = World::of_records_with(Bounds {
+    let mut world = World::of_records_with(Limits {
         task_rows_max: 2,
         queues_max: 2,
         namespaces_max: 1,
-        ..Bounds::default()
+        ..Limits::default()
     });
     let create = |queue: &str, text: &str| {
-        Effect::Create(CreateTask {
+        Effect::Create(CreateEffect {
             queue: name(queue),
-            new: (task(text), Extras::default()).into(),
+            new: (task(text), TaskOptions::default()).into(),
         })
     };
     let three = vec![create("q", "a"), create("q", "b"), create("q", "c")];
@@ -98,14 +98,14 @@ fn the_tasks_of_a_write_must_fit_in_together() {
 
 #[test]
 fn the_last_eighth_for_remembered_writes_is_for_tidying_up() {
-    let mut world = World::of_records_with(Bounds {
+    let mut world = World::of_records_with(Limits {
         writes_bytes_max: 8 * limits::WRITE_ROW_BYTES,
-        ..Bounds::default()
+        ..Limits::default()
     });
     let is_over = |answer: Answer| {
         matches!(
             answer,
-            Err(Refused {
+            Err(WriteRejection {
                 at: None,
                 why: Rejection::Quota { .. }
             })
@@ -134,7 +134,7 @@ fn a_refusal_that_names_a_task_counts_with_the_id() {
     });
     let refused = world.write(vec![], vec![settle]);
     let missing = Rejection::TaskNotFound { id: id(&text) };
-    assert_eq!(refused, refusal(Part::Effect(0), missing));
+    assert_eq!(refused, refusal(WritePart::Effect(0), missing));
     let bytes = world.state.record_index.remembered.bytes();
     assert!(bytes >= limits::WRITE_ROW_BYTES + text.len() as u64);
 }

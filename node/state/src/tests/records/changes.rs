@@ -1,11 +1,11 @@
 //! Lists and changes.
 
-use super::super::super::record::command::{Changes, Compacted};
 use super::*;
+use crate::query::{Compacted, RecordChanges};
 
 impl World {
     /// A page that has room for everything.
-    pub fn changes(&self, prefix: &str, after: u64) -> Result<Vec<Change>, Compacted> {
+    pub fn changes(&self, prefix: &str, after: u64) -> Result<Vec<RecordChange>, Compacted> {
         let page = self.page(prefix, after, None, 1_000)?;
         assert!(!page.more && page.revision == self.state.revision());
         Ok(page.changes)
@@ -17,7 +17,7 @@ impl World {
         after: u64,
         after_key: Option<&str>,
         most: usize,
-    ) -> Result<Changes, Compacted> {
+    ) -> Result<RecordChanges, Compacted> {
         let (namespace, bytes) = (name("ns"), 1 << 20);
         self.state
             .changes(&namespace, prefix, after, after_key, most, bytes)
@@ -130,9 +130,9 @@ fn pages_of_changes_end_inside_a_revision_and_miss_nothing() {
 
 #[test]
 fn who_missed_a_mark_that_was_dropped_has_to_list_again() {
-    let mut world = World::of_records_with(Bounds {
-        marks_max: 2,
-        ..Bounds::default()
+    let mut world = World::of_records_with(Limits {
+        tombstones_max: 2,
+        ..Limits::default()
     });
     world.done(vec![put("a", ""), put("b", ""), put("c", ""), put("d", "")]);
     let listed = world.state.revision();

@@ -3,18 +3,17 @@
 
 use std::borrow::Cow;
 
-use super::super::super::record::command::Changes;
-use super::super::super::record::remembered::{Answer as Kept, WriteRow};
-use super::super::super::record::row::{LeaseEnd, LeaseRow, RecordRow};
-use super::super::super::row::Row;
 use super::*;
+use crate::format::Row;
+use crate::model::{LeaseEnd, LeaseRow, RecordRow, WriteOutcome, WriteRow};
+use crate::query::RecordChanges;
 use crate::testing::golden::Golden;
 
 fn record_row() -> RecordRow {
     RecordRow::new(NamespaceId(2), 300, "user:42", b"\0value")
 }
 
-fn write_row(answer: Kept) -> WriteRow {
+fn write_row(answer: WriteOutcome) -> WriteRow {
     WriteRow {
         revision: 300,
         id: [1; 16],
@@ -27,7 +26,7 @@ fn write_row(answer: Kept) -> WriteRow {
 #[test]
 fn encodings_are_the_bytes_that_were_agreed_on() {
     let mut golden = Golden::default();
-    let of_task = || Held::Task {
+    let of_task = || HeldLease::Task {
         id: id("t1"),
         token: Token(300),
     };
@@ -56,14 +55,14 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
         ("acquire", acquire("user:42", "me", true)),
         (
             "create",
-            Effect::Create(CreateTask {
+            Effect::Create(CreateEffect {
                 queue: name("q"),
                 new: (
                     NewTask {
                         payload_hash: [7; 16],
                         ..task("t1")
                     },
-                    Extras::default(),
+                    TaskOptions::default(),
                 )
                     .into(),
             }),
@@ -106,7 +105,7 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
         lease_token: 2,
         lease_ms: 3,
     };
-    let written = Written {
+    let written = WriteResult {
         done: true,
         revision: 300,
         added: vec![-1],
@@ -128,13 +127,17 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
         ),
         ("quota", Rejection::Quota { bound: "b".into() }),
     ];
-    let places = [None, Some(Part::Condition(1)), Some(Part::Effect(2))];
+    let places = [
+        None,
+        Some(WritePart::Condition(1)),
+        Some(WritePart::Effect(2)),
+    ];
     for ((what, why), at) in refusals.into_iter().zip(places.into_iter().cycle()) {
-        let refused = Outcome::Written(Err(Refused { at, why }));
+        let refused = Outcome::Written(Err(WriteRejection { at, why }));
         golden.line(&format!("outcome/{what}"), refused);
     }
-    let changes = Changes {
-        changes: vec![Change {
+    let changes = RecordChanges {
+        changes: vec![RecordChange {
             record,
             removed: false,
         }],
@@ -145,7 +148,7 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
     golden.line("changes", changes);
 
     golden.line("row/record", record_row());
-    golden.line("row/mark", record_row().mark(301));
+    golden.line("row/mark", record_row().tombstone(301));
     let lease = LeaseRow {
         token: 300,
         deadline_ms: LeaseTime(1),
@@ -159,15 +162,18 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
         ..record_row()
     };
     golden.line("row/leased", leased);
-    golden.line("row/write-done", write_row(Kept::Done([-1, 300].into())));
-    golden.line("row/write-not-done", write_row(Kept::NotDone));
-    let refused = Refused {
+    golden.line(
+        "row/write-done",
+        write_row(WriteOutcome::Done([-1, 300].into())),
+    );
+    golden.line("row/write-not-done", write_row(WriteOutcome::NotDone));
+    let refused = WriteRejection {
         at: None,
         why: Rejection::NotANumber { key: key() },
     };
     golden.line(
         "row/write-refused",
-        write_row(Kept::Refused(Box::new(refused))),
+        write_row(WriteOutcome::Refused(Box::new(refused))),
     );
     golden.check(include_str!("golden.txt"));
 }
@@ -177,7 +183,7 @@ fn each_table_has_its_number() {
     let rows = [
         Row::Record(Cow::Owned(record_row())),
         Row::Forgotten(NamespaceId(2), 300),
-        Row::Write(Cow::Owned(write_row(Kept::NotDone))),
+        Row::Write(Cow::Owned(write_row(WriteOutcome::NotDone))),
     ];
     let numbers = rows.map(|row| postcard::to_stdvec(&row).expect("plain values")[0]);
     assert_eq!(numbers, [4, 5, 6]);

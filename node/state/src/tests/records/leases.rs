@@ -30,7 +30,7 @@ fn a_leased_record_changes_only_under_its_lease() {
     assert!(second > first);
     let lost = Rejection::RecordLeaseLost { key: key("a") };
     let stale = world.write(mine(), vec![put("a", "3")]);
-    assert_eq!(stale, refusal(Part::Condition(0), lost));
+    assert_eq!(stale, refusal(WritePart::Condition(0), lost));
     assert_eq!(world.value("a").as_deref(), Some("2"), "handed over");
     world.check();
 }
@@ -90,7 +90,7 @@ fn an_extended_lease_changes_no_revision_and_wakes_nobody() {
     world.pass(500);
     let late = world.write(vec![], vec![extend(0)]);
     let lost = Rejection::RecordLeaseLost { key: key("a") };
-    assert_eq!(late, refusal(Part::Effect(0), lost));
+    assert_eq!(late, refusal(WritePart::Effect(0), lost));
     world.check();
 }
 
@@ -110,7 +110,7 @@ fn one_entry_gives_a_lock_to_one_of_its_writes() {
 /// A lock on a key without a record leaves none behind, and no value is not an empty value.
 #[test]
 fn a_lock_alone_makes_no_record() {
-    let mut world = World::at_level(5, Bounds::default());
+    let mut world = World::at_level(5, Limits::default());
     let token = world.done(vec![acquire("a", "me", false)]);
     let (key, token) = (key("a"), Token(token));
     assert!(

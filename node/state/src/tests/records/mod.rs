@@ -2,15 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use super::super::command::{Command, Extras, Outcome, Rejection};
-use super::super::id::{Key, Token};
-use super::super::record::command::{
-    Change, Condition, Effect, Held, Part, Record, Refused, Verdict, Write, Written,
-};
-use super::super::record::effects::{
-    Acquire, Add, CreateTask, ExtendLease, Put, Release, SettleTask,
-};
 use super::*;
+use crate::commands::{
+    Acquire, Add, Command, Condition, Effect, ExtendLease, HeldLease, Outcome, Put, Release,
+    SettleTask, Write, WriteForecast, WriteResult,
+};
+use crate::model::{CreateEffect, Key, Rejection, TaskOptions, Token, WritePart, WriteRejection};
+use crate::query::{Record, RecordChange};
 use crate::testing::records::*;
 
 mod bounds;
@@ -25,7 +23,7 @@ mod writes;
 
 impl World {
     fn touched(&mut self) -> Vec<String> {
-        let touched: BTreeSet<(Name, Key)> = self.state.take_touched();
+        let touched: BTreeSet<(Name, Key)> = self.state.take_changed_records();
         touched
             .into_iter()
             .map(|(_, key)| key.to_string())
@@ -33,6 +31,6 @@ impl World {
     }
 }
 
-fn refusal(at: Part, why: Rejection) -> Answer {
-    Err(Refused { at: Some(at), why })
+fn refusal(at: WritePart, why: Rejection) -> Answer {
+    Err(WriteRejection { at: Some(at), why })
 }

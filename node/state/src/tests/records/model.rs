@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::super::super::At;
-use super::super::super::record::effects::Single;
 use super::*;
+use crate::commands::ExclusiveTarget;
+use crate::model::LogPosition;
 
 #[derive(Debug, Clone, Default)]
 pub struct Kept {
@@ -30,7 +30,7 @@ pub struct Tables {
     pub tasks: BTreeMap<String, (usize, Option<u64>, bool)>,
 }
 
-/// Why a write is not done: what stands in the way, or an error.
+/// Why a write is not done: what state_now in the direction, or an error.
 enum Not {
     Free(Vec<String>),
     Right(String),
@@ -43,12 +43,12 @@ pub struct Model {
     pub lease: u64,
     pub records_max: usize,
     pub wall: u64,
-    /// Request id, body, time and answer; no answer, if something stood in the way.
+    /// Request id, body, time and answer; no answer, if something stood in the direction.
     pub sent: Vec<(String, [u8; 16], u64, Option<String>)>,
 }
 
 impl Model {
-    pub fn apply(&mut self, at: At, entry: &Entry) -> Vec<String> {
+    pub fn apply(&mut self, at: LogPosition, entry: &Entry) -> Vec<String> {
         self.lease = self.lease.max(entry.lease_time_ms);
         self.wall = self.wall.max(entry.wall_time_ms);
         self.revision = at.token().0.max(self.revision + 1);
@@ -74,7 +74,7 @@ impl Model {
         commands.collect()
     }
 
-    fn claim(&mut self, at: At) -> String {
+    fn claim(&mut self, at: LogPosition) -> String {
         let tasks = self.now.tasks.iter_mut();
         let waiting = tasks.filter(|(_, task)| task.1.is_none() && !task.2);
         let first = waiting.min_by_key(|(_, task)| task.0);
@@ -85,7 +85,7 @@ impl Model {
         format!("claimed {:?}", Vec::from_iter(claimed))
     }
 
-    fn write(&mut self, at: At, write: &Write) -> String {
+    fn write(&mut self, at: LogPosition, write: &Write) -> String {
         let decided = self.decide(at, write);
         let first = self.sent.iter().find(|sent| sent.0 == write.request_id);
         let (said, answer) = match (first, decided) {
@@ -114,7 +114,7 @@ impl Model {
         format!("not done {keys:?}")
     }
 
-    fn decide(&self, at: At, write: &Write) -> Result<(Tables, Vec<i64>), Not> {
+    fn decide(&self, at: LogPosition, write: &Write) -> Result<(Tables, Vec<i64>), Not> {
         let subjects: Vec<_> = write.effects.iter().map(subject).collect();
         let twice = (0..subjects.len()).find(|at| subjects[..*at].contains(&subjects[*at]));
         if let Some(place) = twice {
@@ -139,14 +139,13 @@ impl Model {
         let (mut after, mut added, mut wrong) = (self.now.clone(), Vec::new(), None);
         for (place, effect) in write.effects.iter().enumerate() {
             let result = match subject(effect) {
-                Single::Task(id) => self.task(at, effect, id.to_string(), &mut after),
-                Single::Record(key) => {
-                    let is_mine =
-                        |held: &Held| matches!(held, Held::Record { key: of, .. } if of == key);
+                ExclusiveTarget::Task(id) => self.task(at, effect, id.to_string(), &mut after),
+                ExclusiveTarget::Record(key) => {
+                    let is_mine = |held: &HeldLease| matches!(held, HeldLease::Record { key: of, .. } if of == key);
                     let is_mine = mine.iter().any(is_mine);
                     self.record(at, effect, key.to_string(), is_mine, &mut after, &mut added)
                 }
-                Single::Unique { .. } => unreachable!("a unique key comes with its task"),
+                ExclusiveTarget::Unique { .. } => unreachable!("a unique key comes with its task"),
             };
             match result {
                 Ok(()) => {}
@@ -173,16 +172,16 @@ impl Model {
         (kept.lease.is_some() || kept.ends == 0 || kept.ends > self.wall).then_some(kept)
     }
 
-    fn check_held(&self, at: At, held: &Held) -> Result<(), &'static str> {
+    fn check_held(&self, at: LogPosition, held: &HeldLease) -> Result<(), &'static str> {
         let (given, token) = match held {
-            Held::Record { key, token } => {
+            HeldLease::Record { key, token } => {
                 let kept = self.get(key.as_str());
                 (
                     kept.and_then(|kept| kept.lease).map(|lease| lease.token),
                     token,
                 )
             }
-            Held::Task { id, token } => {
+            HeldLease::Task { id, token } => {
                 let task = self.now.tasks.get(&id.to_string()).ok_or("NO TASK")?;
                 (task.1.filter(|token| *token != at.token().0), token)
             }
@@ -192,7 +191,7 @@ impl Model {
 
     fn record(
         &self,
-        at: At,
+        at: LogPosition,
         effect: &Effect,
         key: String,
         is_mine: bool,
@@ -206,7 +205,7 @@ impl Model {
             Effect::Extend(ExtendLease { held, .. }) => Some(held.clone()),
             Effect::Release(Release { key, token }) => {
                 let (key, token) = (key.clone(), *token);
-                Some(Held::Record { key, token })
+                Some(HeldLease::Record { key, token })
             }
             _ => None,
         };
@@ -262,11 +261,17 @@ impl Model {
         Ok(())
     }
 
-    fn task(&self, at: At, effect: &Effect, id: String, after: &mut Tables) -> Result<(), Not> {
+    fn task(
+        &self,
+        at: LogPosition,
+        effect: &Effect,
+        id: String,
+        after: &mut Tables,
+    ) -> Result<(), Not> {
         let (held, action) = match effect {
             Effect::Settle(SettleTask { id, token, action }) => {
                 let (id, token) = (id.clone(), *token);
-                (Held::Task { id, token }, Some(action))
+                (HeldLease::Task { id, token }, Some(action))
             }
             Effect::Extend(ExtendLease { held, .. }) => (held.clone(), None),
             _ if self.now.tasks.contains_key(&id) => return Err(Not::Right("DUPLICATE".into())),
@@ -287,7 +292,7 @@ impl Model {
     }
 }
 
-fn subject(effect: &Effect) -> Single<'_> {
+fn subject(effect: &Effect) -> ExclusiveTarget<'_> {
     let mut singles = effect.rule().subject().singles();
     singles.next().expect("each effect changes something")
 }

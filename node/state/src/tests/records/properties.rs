@@ -3,9 +3,9 @@
 use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestRng, TestRunner};
 
-use super::super::super::At;
 use super::model::Model;
 use super::*;
+use crate::model::LogPosition;
 
 const RECORDS_MAX: u64 = 4;
 const KEYS: [&str; 6] = ["a", "a/1", "b", "lock", "n", "z"];
@@ -58,7 +58,7 @@ fn command(world: &World, play: &Play, place: usize, last: &mut Write) -> Comman
     };
     let task_held = |at, less| {
         let (id, token) = of_task(at, less);
-        Held::Task { id, token }
+        HeldLease::Task { id, token }
     };
     let condition = |(kind, at): &(u8, usize)| match kind {
         0 | 1 => is_at(KEYS[*at], revision(*at)),
@@ -93,14 +93,14 @@ fn command(world: &World, play: &Play, place: usize, last: &mut Write) -> Comman
             held: held(KEYS[*at], token(*at)),
             lease_ms: 500 * (*at as u64 % 2),
         }),
-        9 | 10 => Effect::Create(CreateTask {
+        9 | 10 => Effect::Create(CreateEffect {
             queue: name("q"),
             new: (
                 NewTask {
                     lease_ms: TASK_LEASE_MS,
                     ..super::super::task(task(*at))
                 },
-                Extras::default(),
+                TaskOptions::default(),
             )
                 .into(),
         }),
@@ -158,7 +158,7 @@ fn said(outcome: &Outcome) -> String {
             let found: Vec<&str> = not_done.found.iter().map(|one| one.key.as_str()).collect();
             format!("not done {found:?}")
         }
-        Outcome::Written(Err(Refused { at, why })) => match why {
+        Outcome::Written(Err(WriteRejection { at, why })) => match why {
             Rejection::Full { .. } => "FULL".into(),
             Rejection::Duplicate { .. } => format!("DUPLICATE {at:?}"),
             Rejection::TaskNotFound { .. } => format!("NO TASK {at:?}"),
@@ -179,9 +179,9 @@ fn said(outcome: &Outcome) -> String {
 }
 
 fn run(entries: Vec<Vec<Play>>) -> Result<(), TestCaseError> {
-    let mut world = World::of_records_with(Bounds {
+    let mut world = World::of_records_with(Limits {
         records_max: RECORDS_MAX,
-        ..Bounds::default()
+        ..Limits::default()
     });
     let mut model = Model {
         revision: world.state.revision(),
@@ -210,7 +210,7 @@ fn run(entries: Vec<Vec<Play>>) -> Result<(), TestCaseError> {
             wall_time_ms: world.wall_time_ms,
             commands: commands.clone(),
         };
-        let expected = model.apply(At::new(1, world.index + 1), &entry);
+        let expected = model.apply(LogPosition::new(1, world.index + 1), &entry);
         let outcomes = world.apply(commands);
         prop_assert_eq!(outcomes.iter().map(said).collect::<Vec<_>>(), expected);
         world.check();
@@ -259,14 +259,14 @@ fn compare(
     let removed = model.now.removed.iter();
     changes.extend(removed.map(|(key, revision)| (*revision, key.as_str(), true)));
     changes.sort_unstable();
-    let told = world.changes("", 0).expect("all marks are there");
+    let told = world.changes("", 0).expect("all tombstones are there");
     let told = told
         .iter()
         .map(|one| (one.record.revision, one.record.key.as_str(), one.removed));
     prop_assert_eq!(told.collect::<Vec<_>>(), changes);
     for (text, (_, token, is_done)) in &model.now.tasks {
         let task = world.get(text).expect("there");
-        let is_running = task.state == super::super::super::command::TaskState::Running;
+        let is_running = task.state == crate::model::TaskState::Running;
         prop_assert_eq!(
             (is_running, task.finished_ms > 0),
             (token.is_some(), *is_done)

@@ -1,7 +1,7 @@
 //! Records in a later incarnation: after a restore, or after a lost majority.
 
-use super::super::super::record::command::Compacted;
 use super::*;
+use crate::query::Compacted;
 
 #[test]
 fn records_stay_and_leases_end() {

@@ -1,7 +1,7 @@
 //! Checks before effects, all or nothing, and each write once.
 
-use super::super::super::command::{TaskState, Tie, Unique};
 use super::*;
+use crate::model::{Links, TaskState, UniqueKey};
 
 #[test]
 fn a_write_puts_adds_and_deletes_together() {
@@ -85,7 +85,7 @@ fn an_add_needs_a_number_that_fits() {
     for text in ["text", "most"] {
         let refused = world.write(vec![], vec![delete("lines"), add(text, 1)]);
         let why = Rejection::NotANumber { key: key(text) };
-        assert_eq!(refused, refusal(Part::Effect(1), why));
+        assert_eq!(refused, refusal(WritePart::Effect(1), why));
     }
     assert!(world.record("lines").is_some(), "nothing was done");
 }
@@ -94,9 +94,9 @@ fn an_add_needs_a_number_that_fits() {
 fn no_two_effects_name_the_same_record_or_task() {
     let mut world = World::of_records();
     let create = |queue: &str| {
-        Effect::Create(CreateTask {
+        Effect::Create(CreateEffect {
             queue: name(queue),
-            new: (task("t"), Extras::default()).into(),
+            new: (task("t"), TaskOptions::default()).into(),
         })
     };
     let twice = [
@@ -107,7 +107,7 @@ fn no_two_effects_name_the_same_record_or_task() {
         let why = format!("an effect before it names {what}, too");
         let why = Rejection::Contradiction { why };
         let refused = world.write(vec![], effects);
-        assert_eq!(refused, refusal(Part::Effect(1), why));
+        assert_eq!(refused, refusal(WritePart::Effect(1), why));
     }
     // A record and a task may have the same name.
     world.done(vec![put("t", "1"), create("q")]);
@@ -137,7 +137,7 @@ fn a_write_sent_again_gets_the_same_answer_and_acts_once() {
     assert_eq!(world.send(&adds), answers[0]);
     assert_eq!(world.send(&sums), answers[1]);
     assert_eq!(world.value("n").as_deref(), Some("11"));
-    // What stood in the way is told as it is now. Even if nothing does, the write stays undone.
+    // What stood in the direction is told as it is now. Even if nothing does, the write stays undone.
     assert!(
         world
             .send(&taken)
@@ -156,7 +156,7 @@ fn a_write_sent_again_gets_the_same_answer_and_acts_once() {
     };
     assert_eq!(
         world.send(&other),
-        Err(Refused {
+        Err(WriteRejection {
             at: None,
             why: reused
         })
@@ -196,16 +196,23 @@ fn a_write_that_waits_is_remembered_only_when_it_is_given_up() {
         waits: true,
         ..last_try.clone()
     };
-    let waits = Verdict::Waits(vec![key("lock")]);
-    assert_eq!(world.state.write_would(&waiting), waits);
+    let waits = WriteForecast::Waits(vec![key("lock")]);
+    assert_eq!(world.state.forecast_write(&waiting), waits);
     assert!(world.send(&waiting).is_ok_and(|written| !written.done));
-    assert_eq!(world.state.write_would(&waiting), waits, "not remembered");
+    assert_eq!(
+        world.state.forecast_write(&waiting),
+        waits,
+        "not remembered"
+    );
     assert!(world.send(&last_try).is_ok_and(|written| !written.done));
     world.pass(10_000);
-    assert_eq!(world.state.write_would(&waiting), Verdict::Refused);
+    assert_eq!(
+        world.state.forecast_write(&waiting),
+        WriteForecast::Rejected
+    );
     assert!(world.send(&waiting).is_ok_and(|written| !written.done));
     let again = write("r2", vec![], vec![acquire("lock", "two", true)]);
-    assert_eq!(world.state.write_would(&again), Verdict::Done);
+    assert_eq!(world.state.forecast_write(&again), WriteForecast::Done);
 }
 
 /// No record gets back to a revision that it had, so nobody waits for that.
@@ -216,21 +223,24 @@ fn a_write_for_an_old_revision_does_not_wait() {
     world.done(vec![put("a", "2")]);
     let would = |world: &World, conditions| {
         let write = write("r", conditions, vec![put("b", "")]);
-        world.state.write_would(&write)
+        world.state.forecast_write(&write)
     };
-    assert_eq!(would(&world, vec![is_at("a", revision)]), Verdict::Refused);
-    let waits = Verdict::Waits(vec![key("a")]);
+    assert_eq!(
+        would(&world, vec![is_at("a", revision)]),
+        WriteForecast::Rejected
+    );
+    let waits = WriteForecast::Waits(vec![key("a")]);
     assert_eq!(would(&world, vec![is_at("a", 0)]), waits);
-    assert_eq!(would(&world, vec![is_at("b", 0)]), Verdict::Done);
+    assert_eq!(would(&world, vec![is_at("b", 0)]), WriteForecast::Done);
 }
 
 #[test]
 fn records_and_tasks_change_together_or_not_at_all() {
     let mut world = World::of_records();
     let create = |text: &str| {
-        Effect::Create(CreateTask {
+        Effect::Create(CreateEffect {
             queue: name("q"),
-            new: (task(text), Extras::default()).into(),
+            new: (task(text), TaskOptions::default()).into(),
         })
     };
     world.done(vec![put("cursor", "1"), create("a"), create("b")]);
@@ -245,7 +255,7 @@ fn records_and_tasks_change_together_or_not_at_all() {
     let next = |effect| vec![put("cursor", "2"), create("next"), effect];
     let refused = world.write(vec![], next(settle("b", token)));
     let lost = |text: &str| Rejection::LeaseLost { id: id(text) };
-    assert_eq!(refused, refusal(Part::Effect(2), lost("b")));
+    assert_eq!(refused, refusal(WritePart::Effect(2), lost("b")));
     assert_eq!(world.get("next"), None);
     assert_eq!(world.value("cursor").as_deref(), Some("1"));
     world.check();
@@ -255,16 +265,16 @@ fn records_and_tasks_change_together_or_not_at_all() {
     assert!(world.get("next").is_some());
     // Under another id the same would happen a second time.
     let again = world.write(vec![], vec![add("n", 1), settle("a", token)]);
-    assert_eq!(again, refusal(Part::Effect(1), lost("a")));
+    assert_eq!(again, refusal(WritePart::Effect(1), lost("a")));
     let again = world.write(vec![], vec![create("next")]);
     let duplicate = Rejection::Duplicate { id: id("next") };
-    assert_eq!(again, refusal(Part::Effect(0), duplicate));
+    assert_eq!(again, refusal(WritePart::Effect(0), duplicate));
     let of_task = |text: &str, token| {
         let (id, token) = (id(text), token);
-        Condition::Lease(Held::Task { id, token })
+        Condition::Lease(HeldLease::Task { id, token })
     };
     let stale = world.write(vec![of_task("a", token)], vec![add("n", 1)]);
-    assert_eq!(stale, refusal(Part::Condition(0), lost("a")));
+    assert_eq!(stale, refusal(WritePart::Condition(0), lost("a")));
     let token = world.claim(claim_of(&["q"], "d", 1)).remove(0).token;
     let mine = world.write(vec![of_task("b", token)], vec![add("n", 1)]);
     assert!(mine.is_ok_and(|written| written.done));
@@ -277,7 +287,7 @@ fn below_its_feature_level_a_write_is_refused() {
     let hash = world.state.hash();
     let refused = world.write(vec![], vec![put("a", "1")]);
     let why = Rejection::FeatureNotActive { level: 2 };
-    assert_eq!(refused, Err(Refused { at: None, why }));
+    assert_eq!(refused, Err(WriteRejection { at: None, why }));
     assert_ne!(world.state.hash(), hash, "the entry counts");
     assert_eq!(world.state.tables().records.rows().count(), 0);
     assert_eq!(world.state.revision(), Token::new(1, world.index).0);
@@ -287,11 +297,11 @@ fn below_its_feature_level_a_write_is_refused() {
 fn a_write_passes_a_unique_key_on_from_the_task_that_it_finishes() {
     let mut world = World::of_records();
     let create = |text: &str| {
-        Effect::Create(CreateTask {
+        Effect::Create(CreateEffect {
             queue: name("q"),
             new: (
                 task(text),
-                Some(Unique {
+                Some(UniqueKey {
                     key: "nightly".into(),
                     running: true,
                     replace: false,
@@ -305,13 +315,13 @@ fn a_write_passes_a_unique_key_on_from_the_task_that_it_finishes() {
     let why = "an effect before it names unique key nightly, too".into();
     assert_eq!(
         twice,
-        refusal(Part::Effect(1), Rejection::Contradiction { why })
+        refusal(WritePart::Effect(1), Rejection::Contradiction { why })
     );
     world.done(vec![create("a")]);
     let token = world.claim(claim_of(&["q"], "c", 1)).remove(0).token;
     let second = world.write(vec![], vec![create("b")]);
     let duplicate = Rejection::Duplicate { id: id("a") };
-    assert_eq!(second, refusal(Part::Effect(0), duplicate));
+    assert_eq!(second, refusal(WritePart::Effect(0), duplicate));
     let settle = Effect::Settle(SettleTask {
         id: id("a"),
         token,
@@ -334,11 +344,11 @@ fn late_worker() -> (World, Token) {
 }
 
 fn create_unique(text: &str, running: bool) -> Effect {
-    Effect::Create(CreateTask {
+    Effect::Create(CreateEffect {
         queue: name("q"),
         new: (
             task(text),
-            Some(Unique {
+            Some(UniqueKey {
                 key: "k".into(),
                 running,
                 replace: true,
@@ -361,7 +371,7 @@ fn a_write_does_not_replace_the_task_with_which_it_goes_on() {
     };
     let extend = |token| {
         Effect::Extend(ExtendLease {
-            held: Held::Task {
+            held: HeldLease::Task {
                 id: id("late"),
                 token,
             },
@@ -369,7 +379,7 @@ fn a_write_does_not_replace_the_task_with_which_it_goes_on() {
         })
     };
     let (mut world, token) = late_worker();
-    let condition = Condition::Lease(Held::Task {
+    let condition = Condition::Lease(HeldLease::Task {
         id: id("late"),
         token,
     });
@@ -398,7 +408,7 @@ fn a_write_does_not_replace_the_task_with_which_it_goes_on() {
         let (mut world, _) = late_worker();
         let refused = world.write(vec![], vec![create_unique("next", true), of_lease]);
         let duplicate = Rejection::Duplicate { id: id("late") };
-        assert_eq!(refused, refusal(Part::Effect(0), duplicate));
+        assert_eq!(refused, refusal(WritePart::Effect(0), duplicate));
     }
 }
 
@@ -407,22 +417,22 @@ fn a_write_of_a_late_worker_waits_like_any_other() {
     let (mut world, token) = late_worker();
     world.done(vec![acquire("lock", "other", true)]);
     let id = id("late");
-    let mine = vec![Condition::Lease(Held::Task { id, token })];
+    let mine = vec![Condition::Lease(HeldLease::Task { id, token })];
     let write = write("r", mine, vec![acquire("lock", "me", true)]);
-    let waits = Verdict::Waits(vec![key("lock")]);
-    assert_eq!(world.state.write_would(&write), waits);
+    let waits = WriteForecast::Waits(vec![key("lock")]);
+    assert_eq!(world.state.forecast_write(&write), waits);
 }
 
 /// The task that has the key does the work, so the record must not wait for it.
 #[test]
 fn a_write_goes_on_if_another_task_has_the_unique_key() {
-    let mut world = World::at_level(5, Bounds::default());
+    let mut world = World::at_level(5, Limits::default());
     let index = |text: &str| {
-        Effect::Create(CreateTask {
+        Effect::Create(CreateEffect {
             queue: name("q"),
             new: (
                 task(text),
-                Some(Unique {
+                Some(UniqueKey {
                     key: "index".into(),
                     running: false,
                     replace: false,
@@ -439,18 +449,18 @@ fn a_write_goes_on_if_another_task_has_the_unique_key() {
     // A copy of the first write under another request id would write the old page again.
     let again = world.write(vec![], vec![put("page", "1"), index("t1")]);
     let duplicate = Rejection::Duplicate { id: id("t1") };
-    assert_eq!(again, refusal(Part::Effect(1), duplicate));
+    assert_eq!(again, refusal(WritePart::Effect(1), duplicate));
     // A child of the task that was not created has nobody to wait for it.
-    let tie = Tie {
+    let links = Links {
         group: "".into(),
         parent: Some(id("t3")),
     };
-    let child = Effect::CreateTied(CreateTask {
+    let child = Effect::CreateTied(CreateEffect {
         queue: name("q"),
-        new: (task("child"), (None, tie).into()).into(),
+        new: (task("child"), (None, links).into()).into(),
     });
     let refused = world.write(vec![], vec![index("t3"), child]);
     let missing = Rejection::TaskNotFound { id: id("t3") };
-    assert_eq!(refused, refusal(Part::Effect(1), missing));
+    assert_eq!(refused, refusal(WritePart::Effect(1), missing));
     world.check();
 }

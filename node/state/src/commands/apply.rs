@@ -1,0 +1,104 @@
+//! Applies a log entry: advances the clocks, then executes each command.
+
+use super::command::{Command, Entry};
+use super::outcome::Outcome;
+use super::settle::{Lease, Settle};
+use crate::model::{Caller, Encoded, LeaseTime, LogPosition, Permission, Token, WallTime};
+use crate::store::{PayloadEffect, State};
+
+/// Going on would make this member differ from the others: the process ends.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum FatalError {
+    #[error("feature level {level} is not known to this build, which knows up to {known}")]
+    UnknownLevel { level: u32, known: u32 },
+}
+
+impl State {
+    /// An error is the entry's as a whole: nothing of it was applied, and nothing behind it may be.
+    pub fn apply(
+        &mut self,
+        at: LogPosition,
+        entry: Entry,
+        effects: &mut Vec<PayloadEffect>,
+    ) -> Result<Vec<Outcome>, FatalError> {
+        let known = self.bounds.feature_level_max;
+        if let Some(level) = entry.feature_level().filter(|level| *level > known) {
+            return Err(FatalError::UnknownLevel { level, known });
+        }
+        std::mem::swap(&mut self.effects, effects);
+        self.new_token = at.token();
+        self.next(at);
+        self.advance(LeaseTime(entry.lease_time_ms), WallTime(entry.wall_time_ms));
+        let mut expirations_left = self.bounds.tick_items_max;
+        self.expire_tasks(&mut expirations_left);
+        let mut outcomes = Vec::with_capacity(entry.commands.len());
+        for command in entry.commands {
+            self.next(at);
+            outcomes.push(self.execute(command, None));
+            // The command may have created a task that has already expired.
+            self.expire_tasks(&mut expirations_left);
+        }
+        self.new_token = Token::default();
+        std::mem::swap(&mut self.effects, effects);
+        Ok(outcomes)
+    }
+
+    /// Carries out a command as far as its caller may give it. Without a caller, no right has to be looked at.
+    fn execute(&mut self, command: Command, by: Option<&Caller>) -> Outcome {
+        match command {
+            Command::Tick => Outcome::Done,
+            Command::Create(create) => {
+                // Up to feature level 3, a task with links passes for one without.
+                let ignores_options = self.feature_level() < 4;
+                Outcome::Created(self.create(by, create.into(), ignores_options))
+            }
+            Command::Claim(claim) => Outcome::Claimed(self.claim(&claim)),
+            Command::Settle(settles) => {
+                let settled = settles.into_iter().map(|settle| {
+                    let Lease { namespace, id, .. } = &settle.lease;
+                    self.check_task(by, Permission::Work, namespace, id)?;
+                    let plan = settle.check(self)?;
+                    Ok(Settle::act(self, plan))
+                });
+                Outcome::Settled(settled.collect())
+            }
+            Command::Extend(extend) => Outcome::Extended(self.extend(by, extend, String::new())),
+            Command::ReserveMembers(reserve) => Outcome::Reserved(self.reserve_members(reserve)),
+            Command::SetLevel(level) => {
+                self.raise(level);
+                Outcome::Done
+            }
+            Command::Act(act) => self.act(by, act),
+            Command::CreateUnique(create)
+            | Command::CreateTied(create)
+            | Command::CreateTasks(create) => Outcome::Created(self.create(by, create, false)),
+            Command::Write(write) => {
+                let checked = self.check_write(by, &write);
+                Outcome::Written(checked.and_then(|()| self.write(&write)))
+            }
+            Command::ConfigureQueue(set) => Outcome::Queue(self.configure_queue(set).map(Encoded)),
+            Command::Schedule(change) => match self.check_schedule(by, &change) {
+                Ok(()) => self.change_schedules(change),
+                Err(refusal) => Outcome::Schedule(refusal),
+            },
+            Command::Report(extend, progress) => {
+                Outcome::Extended(self.extend(by, extend, progress))
+            }
+            Command::SetAccess(row) => {
+                self.set_access(row.map(|row| *row));
+                Outcome::Done
+            }
+            Command::WithCaller(called) => self.execute(*called.command, Some(&called.by)),
+        }
+    }
+
+    /// From feature level 2 on each command has a revision of its own, and so has what time moves before the first:
+    /// a second change in one entry must not pass for the first. At level 1 they share that of the entry.
+    fn next(&mut self, entry: LogPosition) {
+        let meta = &mut self.tables.meta;
+        meta.revision = match meta.feature_level {
+            0..=1 => entry.revision(),
+            _ => entry.revision().max(meta.revision + 1),
+        };
+    }
+}

@@ -1,0 +1,272 @@
+//! Create: idempotent by id. Namespace and queue come into being with their first task.
+
+use uuid::Variant;
+
+use super::length_limits::Growth;
+use super::outcome::Created;
+use crate::model::{
+    Caller, CreateTasks, Creation, DetailsRow, InitialPhase, Name, NewTask, Phase, QueueId,
+    Rejection, Seq, TaskId, TaskOptions, TaskRow, TaskState, UniqueKeyRow, WallTime,
+};
+use crate::queue::intern_texts;
+use crate::store::{Footprint, OtherEffects, PayloadEffect, State, check_may_wait};
+use limits::{ATTEMPTS_DEFAULT_FIRST, ID_AGE_MS_MAX};
+
+pub struct CreateRequest<'a> {
+    pub namespace: &'a Name,
+    pub queue: &'a Name,
+    pub task: NewTask,
+    pub extras: TaskOptions,
+    /// A task that is there already passes for this one, whatever its extras.
+    pub ignores_options: bool,
+    pub together: &'a OtherEffects<'a>,
+}
+
+#[expect(clippy::large_enum_variant, reason = "most creates are of new tasks")]
+pub enum CreatePlan {
+    /// The same task is there already, so this is a retry, or another one with its unique key waits.
+    Unchanged(Created),
+    New {
+        queue: TargetQueue,
+        task: NewTask,
+        extras: TaskOptions,
+        /// The task with the unique key that gives direction.
+        replaced: Option<Seq>,
+    },
+}
+
+pub enum TargetQueue {
+    Known(QueueId),
+    /// Namespace and name of a queue without a task so far.
+    New(Name, Name),
+}
+
+impl CreateRequest<'_> {
+    pub fn check(self, state: &State) -> Result<CreatePlan, Rejection> {
+        let CreateRequest {
+            namespace,
+            queue,
+            task,
+            extras,
+            ..
+        } = self;
+        let known_namespace = state.index.namespace(namespace);
+        let known_queue = known_namespace.and_then(|id| state.index.queue(id, queue));
+        let find = |id: &TaskId| {
+            let rows = &state.tables.tasks;
+            state.index.task(rows, known_namespace?, id)
+        };
+        if let Some(row) = find(&task.id) {
+            let is_same = Some(row.queue) == known_queue && state.is_same_task(row, &task);
+            let has_same_extras = || {
+                let has_same_ties = state.has_links(row, &extras.links, find);
+                self.ignores_options || has_same_ties && state.has_key(row, extras.unique.as_ref())
+            };
+            let state_now = row.state();
+            // The retry of a create whose task was replaced since changes nothing.
+            let has_ended = matches!(state_now, TaskState::Discarded | TaskState::Cancelled)
+                && !matches!(row.history().phase, Phase::CancelledForAnother { .. })
+                && state.feature_level() >= 2;
+            // Up to feature level 3, other extras are told only of tasks that were not given up.
+            let takes_extras = has_ended && state.feature_level() < 4;
+            return match is_same && (takes_extras || has_same_extras()) {
+                false => Err(Rejection::Duplicate { id: task.id }),
+                true if has_ended => Err(Rejection::AlreadyEnded {
+                    id: task.id,
+                    state: state_now,
+                }),
+                true => Ok(CreatePlan::Unchanged(existing(row))),
+            };
+        }
+        let key = extras.unique.as_ref().zip(known_queue);
+        let holder = key.and_then(|(unique, queue)| state.holder(queue, unique, self.together));
+        let replaced = match holder {
+            Some((row, true)) => Some(row.seq),
+            Some((row, false)) => return Ok(CreatePlan::Unchanged(existing(row))),
+            None => None,
+        };
+        let wall_time_ms = state.tables.meta.wall_time_ms;
+        if minted_ms(&task.id).is_some_and(|ms| ms.after(ID_AGE_MS_MAX) < wall_time_ms) {
+            return Err(Rejection::IdTooOld { id: task.id });
+        }
+        let room = Footprint {
+            tasks: 1,
+            payload_bytes: task.payload.len() as u64,
+            queues: usize::from(known_queue.is_none()),
+        };
+        state.check_capacity(namespace, &room)?;
+        if extras.details.is_some() {
+            state.check_details_capacity()?;
+        }
+        if let Some(parent) = &extras.links.parent
+            && !self.together.created.contains(&parent)
+        {
+            let row = find(parent).ok_or_else(|| Rejection::TaskNotFound { id: parent.clone() })?;
+            check_may_wait(state.revision(), row)?;
+        }
+        let queue = match known_queue {
+            Some(id) => TargetQueue::Known(id),
+            None => TargetQueue::New(namespace.clone(), queue.clone()),
+        };
+        Ok(CreatePlan::New {
+            queue,
+            task,
+            extras,
+            replaced,
+        })
+    }
+
+    pub fn act(state: &mut State, plan: CreatePlan) -> Created {
+        let (queue, task, extras, replaced) = match plan {
+            CreatePlan::Unchanged(created) => return created,
+            CreatePlan::New {
+                queue,
+                task,
+                extras,
+                replaced,
+            } => (queue, task, extras, replaced),
+        };
+        if let Some(seq) = replaced {
+            let finished_ms = state.now().wall_time_ms;
+            state.update(seq, |row| {
+                row.enter(Phase::CancelledForAnother { finished_ms })
+            });
+        }
+        let queue = match queue {
+            TargetQueue::Known(id) => id,
+            TargetQueue::New(namespace, name) => state.add_queue(&namespace, name),
+        };
+        state.evict_payloads(task.payload.len() as u64);
+        state.totals(queue, |totals| totals.created += 1);
+        let (now, revision) = (state.now(), state.revision());
+        state.tables.meta.last_seq += 1;
+        let (seq, not_before_ms) = (
+            Seq(state.tables.meta.last_seq),
+            WallTime(task.not_before_ms),
+        );
+        let index = &mut state.index.queues[queue];
+        let attempts_default = index.rules.attempts_max;
+        let texts = &mut index.texts;
+        let row = TaskRow {
+            seq,
+            revision,
+            created_ms: now.wall_time_ms,
+            not_before_ms,
+            payload_hash: task.payload_hash,
+            hash: [0; 16],
+            id: task.id.clone(),
+            texts: intern_texts(texts, &task.kind, &task.content_type),
+            history: None,
+            lease_ms: kept_lease_ms(&task),
+            queue,
+            payload_bytes: task.payload.len() as u32,
+            attempts_max: kept_attempts_max(&task, attempts_default),
+            priority: task.priority,
+            fresh: InitialPhase::new(not_before_ms, now),
+        };
+        state.insert(row);
+        state.effects.push(PayloadEffect::Keep {
+            seq: seq.0,
+            payload: task.payload,
+        });
+        if let Some(unique) = extras.unique {
+            let key = unique.key.into();
+            state.insert_key(UniqueKeyRow { seq, key });
+        }
+        if let Some(details) = extras.details {
+            let row = DetailsRow {
+                seq,
+                details: *details,
+                ..DetailsRow::default()
+            };
+            state.insert_details(row);
+        }
+        state.link(seq, extras.links);
+        Created {
+            id: task.id,
+            revision,
+            existed: false,
+        }
+    }
+}
+
+impl State {
+    /// Creates tasks one by one, so that each can be the parent of those behind it. `ignores_options`: a task that is there
+    /// already passes for a new one with its id, whatever its extras.
+    pub(crate) fn create(
+        &mut self,
+        by: Option<&Caller>,
+        create: CreateTasks,
+        ignores_options: bool,
+    ) -> Vec<Result<Created, Rejection>> {
+        let created = create.tasks.into_iter().map(|new| {
+            let Creation { task, extras, .. } = new;
+            self.check_parent(by, &create.namespace, extras.links.parent.as_ref())?;
+            let create = CreateRequest {
+                namespace: &create.namespace,
+                queue: &create.queue,
+                task,
+                extras,
+                ignores_options,
+                together: &OtherEffects::default(),
+            };
+            let plan = create.check(self)?;
+            if let Some((queue, growth)) = Growth::of_create(self, &plan) {
+                self.check_queue_limits(queue, growth)?;
+            }
+            Ok(CreateRequest::act(self, plan))
+        });
+        created.collect()
+    }
+
+    fn is_same_task(&self, row: &TaskRow, task: &NewTask) -> bool {
+        // A create that names no attempts may have been sent before with an earlier default, or while the queue had
+        // other rules.
+        let attempts = u32::from(row.attempts_max);
+        let attempts_default = self.index.queues[row.queue].rules.attempts_max;
+        let has_same_attempts = row.attempts_max == kept_attempts_max(task, attempts_default)
+            || task.attempts_max == 0
+                && (attempts == ATTEMPTS_DEFAULT_FIRST || self.feature_level() >= 3);
+        has_same_attempts && has_same_rest(row, task)
+    }
+}
+
+/// The answer to a create for which this task state_now.
+fn existing(row: &TaskRow) -> Created {
+    Created {
+        id: row.id.clone(),
+        revision: row.revision,
+        existed: true,
+    }
+}
+
+fn has_same_rest(row: &TaskRow, task: &NewTask) -> bool {
+    *row.texts.kind == *task.kind
+        && *row.texts.content_type == *task.content_type
+        && row.priority == task.priority
+        && row.not_before_ms.0 == task.not_before_ms
+        && row.lease_ms == kept_lease_ms(task)
+        && row.payload_bytes as usize == task.payload.len()
+        && row.payload_hash == task.payload_hash
+}
+
+/// A lease lasts a day at most, which fits into 32 bits.
+fn kept_lease_ms(task: &NewTask) -> u32 {
+    task.lease_ms.try_into().unwrap_or(u32::MAX)
+}
+
+/// A task has a thousand attempts at most, which fits into 16 bits.
+fn kept_attempts_max(task: &NewTask, default: u32) -> u16 {
+    let attempts_max = match task.attempts_max {
+        0 => default,
+        named => named,
+    };
+    attempts_max.try_into().unwrap_or(u16::MAX)
+}
+
+/// The time inside a UUIDv7 in its usual text form; `None` for any other id.
+fn minted_ms(id: &TaskId) -> Option<WallTime> {
+    let uuid = id.uuid()?;
+    let is_v7 = uuid.get_version_num() == 7 && uuid.get_variant() == Variant::RFC4122;
+    is_v7.then(|| WallTime(uuid.as_u64_pair().0 >> 16))
+}

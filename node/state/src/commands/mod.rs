@@ -1,0 +1,35 @@
+//! The commands in the Raft log, and what applying each one does.
+//!
+//! Creates, settles and extends have two steps: `check` decides and changes nothing, then `act` carries out the decision
+//! and cannot fail. So a transaction can check all of its effects before it applies the first.
+
+mod actions;
+mod apply;
+mod authorization;
+mod claim;
+mod command;
+mod create;
+mod feature_level;
+mod incarnation;
+mod length_limits;
+mod members;
+mod outcome;
+mod queue_settings;
+mod retention;
+mod schedules;
+mod settle;
+mod timers;
+mod transaction;
+
+pub use self::actions::*;
+pub use self::apply::*;
+pub use self::claim::*;
+pub use self::command::*;
+pub use self::create::*;
+pub use self::members::*;
+pub use self::outcome::*;
+pub use self::queue_settings::*;
+pub use self::schedules::*;
+pub use self::settle::*;
+pub use self::timers::*;
+pub use self::transaction::*;

@@ -1,0 +1,177 @@
+//! Sets, deletes and ticks schedules. The commands are persisted as postcard: variants and fields are only ever appended.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use prost::Message;
+use serde::{Deserialize, Serialize};
+use taskstore_api::v1;
+
+use super::actions::Action;
+use super::outcome::Outcome;
+use crate::legacy::ticks;
+use crate::model::{
+    DelayTime, LimitKind, Name, NewTask, Rejection, ScheduleRow, ScheduleTick, TaskId, TaskState,
+    WallTime,
+};
+use crate::store::State;
+use limits::SCHEDULE_RETRY_MS;
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum ScheduleChange {
+    Set(SetSchedule),
+    Delete {
+        namespace: Name,
+        name: Name,
+    },
+    /// Ticks of different schedules.
+    Tick(#[serde(with = "ticks")] Vec<ScheduleTick>),
+    /// Ticks of different schedules, from feature level 5 on.
+    TickAll(Vec<ScheduleTick>),
+}
+
+impl ScheduleChange {
+    /// The tasks that the change may create.
+    pub fn into_new_tasks(self) -> Vec<NewTask> {
+        let (ScheduleChange::Tick(ticks) | ScheduleChange::TickAll(ticks)) = self else {
+            return Vec::new();
+        };
+        let tasks = ticks.into_iter().flat_map(|tick| tick.create.tasks);
+        tasks.map(|new| new.task).collect()
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct SetSchedule {
+    pub namespace: Name,
+    pub name: Name,
+    /// An encoded `v1::Schedule` with what the user has set.
+    pub definition: Bytes,
+    /// Wall time of the first tick, which the leader adds; 0: there is none.
+    pub next_ms: u64,
+}
+
+impl State {
+    pub(crate) fn change_schedules(&mut self, change: ScheduleChange) -> Outcome {
+        match change {
+            ScheduleChange::Set(set) => Outcome::Schedule(self.set_schedule(set).map(Some)),
+            ScheduleChange::Delete { namespace, name } => {
+                let namespace = self.index.namespace(&namespace);
+                let row = namespace.and_then(|namespace| self.take_schedule(namespace, &name));
+                if let Some(row) = &row {
+                    self.index_if_empty(row.namespace);
+                }
+                Outcome::Schedule(Ok(row.map(Arc::unwrap_or_clone)))
+            }
+            ScheduleChange::Tick(ticks) | ScheduleChange::TickAll(ticks) => {
+                ticks.into_iter().for_each(|tick| self.tick_schedule(tick));
+                Outcome::Done
+            }
+        }
+    }
+
+    fn set_schedule(&mut self, set: SetSchedule) -> Result<ScheduleRow, Rejection> {
+        let before = self.schedule(&set.namespace, &set.name).cloned();
+        let known = self.index.namespace(&set.namespace);
+        let mut row = ScheduleRow {
+            namespace: known.unwrap_or_else(|| self.next_namespace()),
+            name: set.name,
+            revision: self.revision(),
+            next_ms: WallTime(set.next_ms),
+            due_ms: self.due_at(WallTime(set.next_ms)),
+            last_ms: WallTime::NONE,
+            definition: set.definition,
+        };
+        if let Some(before) = &before {
+            row.last_ms = before.last_ms;
+            // A schedule of every hour that is set again every few minutes must still tick.
+            if before.next_ms != WallTime::NONE && has_same_ticks(before, &row) {
+                (row.next_ms, row.due_ms) = (before.next_ms, before.due_ms);
+            }
+            if (before.next_ms, &before.definition) == (row.next_ms, &row.definition) {
+                return Ok((**before).clone());
+            }
+        }
+        self.check_schedule_capacity(&set.namespace, before.as_deref(), &row)?;
+        self.add_namespace(&set.namespace);
+        self.put_schedule(row.clone());
+        Ok(row)
+    }
+
+    /// Checks whether the store has room for the schedule. A full store still takes changes that make a schedule no
+    /// larger.
+    fn check_schedule_capacity(
+        &self,
+        namespace: &Name,
+        before: Option<&ScheduleRow>,
+        row: &ScheduleRow,
+    ) -> Result<(), Rejection> {
+        let bounds = &self.bounds;
+        if before.is_none() && self.tables.schedules.len() >= bounds.schedules_max {
+            return Err(self.at_limit(LimitKind::Schedules, bounds.schedules_max as u64));
+        }
+        let (old, new) = (before.map_or(0, ScheduleRow::bytes), row.bytes());
+        let most = bounds.schedules_bytes_max;
+        if new > old && self.tables.schedules.bytes() - old + new > most {
+            return Err(self.at_limit(LimitKind::ScheduleBytes, most));
+        }
+        self.check_namespace_capacity(namespace)
+    }
+
+    fn tick_schedule(&mut self, tick: ScheduleTick) {
+        let found = self.schedule(&tick.create.namespace, &tick.name);
+        let Some(row) = found.filter(|row| row.revision == tick.revision) else {
+            return;
+        };
+        let mut row = ScheduleRow::clone(row);
+        row.revision = self.revision();
+        let id = row.task_id(row.next_ms);
+        let namespace = tick.create.namespace.clone();
+        let created = self.create(None, tick.create, false).pop();
+        if matches!(&created, Some(Err(rejection)) if rejection.is_out_of_space()) {
+            // Retry the same tick later.
+            row.due_ms = self.now().delay_time_ms.after(SCHEDULE_RETRY_MS);
+            return self.put_schedule(row);
+        }
+        // If another task has the id or the unique key, the tick has created none, and the schedule only moves on.
+        match created {
+            Some(Ok(created)) if created.id == id => row.last_ms = row.next_ms,
+            Some(Ok(created)) => self.retry_now(&namespace, created.id),
+            _ => {}
+        }
+        row.next_ms = WallTime(tick.next_ms);
+        row.due_ms = self.due_at(row.next_ms);
+        self.put_schedule(row);
+    }
+
+    /// A task that failed and has the unique key need not wait any longer: otherwise one failure would hold up its
+    /// schedule for the whole wait. From feature level 5 on.
+    fn retry_now(&mut self, namespace: &Name, id: TaskId) {
+        let found = self.task(namespace, &id);
+        let has_failed = found.is_some_and(|row| row.state() == TaskState::Retryable);
+        if has_failed && self.feature_level() >= 5 {
+            // Such a task can always be run.
+            let _ = self.act_on(namespace, id, Action::Run);
+        }
+    }
+
+    /// The delay time at which the wall time will be `wall_time_ms`, unless somebody sets a clock meanwhile.
+    fn due_at(&self, wall_time_ms: WallTime) -> DelayTime {
+        let now = self.now();
+        let ahead_ms = wall_time_ms.since(now.wall_time_ms);
+        now.delay_time_ms.after(ahead_ms)
+    }
+}
+
+fn has_same_ticks(one: &ScheduleRow, other: &ScheduleRow) -> bool {
+    let ticks = |row: &ScheduleRow| {
+        let schedule = v1::Schedule::decode(&row.definition[..]).ok()?;
+        Some((
+            schedule.cron,
+            schedule.time_zone,
+            schedule.every_ms,
+            schedule.paused,
+        ))
+    };
+    ticks(one) == ticks(other)
+}

@@ -1,0 +1,315 @@
+//! Settle and extend: only the holder of the current lease token decides about a task (I7), and its
+//! decision takes effect once (I8).
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::outcome::Settled;
+use crate::model::{
+    BackOff, Caller, Completion, LastSettle, Name, Now, Permission, Phase, Rejection, RunningLease,
+    Seq, SettleKind, TaskId, TaskRow, TaskState, Token,
+};
+use crate::store::State;
+use limits::{ERROR_BYTES_CROWDED, ERROR_BYTES_DISCARDED_CROWDED, NOT_BEFORE_AHEAD_MS_MAX};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lease {
+    pub namespace: Name,
+    pub id: TaskId,
+    pub token: Token,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Settle {
+    pub lease: Lease,
+    pub action: SettleAction,
+}
+
+impl Settle {
+    pub(crate) fn check(self, state: &State) -> Result<SettlePlan, Rejection> {
+        let Settle { lease, action } = self;
+        let row = state.leased(&lease)?;
+        // A discarded task accepts only a late completion.
+        let is_over = row.state() == TaskState::Discarded;
+        let counts = !is_over || matches!(action, SettleAction::Complete { .. });
+        if state.holds(row, &lease) || (counts && state.may_resume(row, &lease)) {
+            return Ok(SettlePlan::Now {
+                seq: row.seq,
+                action,
+            });
+        }
+        let before = settled_before(row, &lease, &action);
+        before
+            .map(SettlePlan::Before)
+            .ok_or(Rejection::LeaseLost { id: lease.id })
+    }
+
+    pub(crate) fn act(state: &mut State, plan: SettlePlan) -> Settled {
+        let (seq, action) = match plan {
+            SettlePlan::Before(settled) => return settled,
+            SettlePlan::Now { seq, action } => (seq, action),
+        };
+        let (now, revision) = (state.now(), state.revision());
+        let back_off = state.settings_of(seq).back_off;
+        let kind = kind(&action);
+        let is_low_on_memory = state.index.kept_bytes > state.bounds.results_bytes_max / 2;
+        let settled = state.update(seq, |row| {
+            let error_before = match kind {
+                // A release leaves the last error as it is.
+                SettleKind::Release => None,
+                _ => row.history_mut().error.take(),
+            };
+            settle_row(row, action, now, back_off, is_low_on_memory);
+            let state_now = row.state();
+            let history = row.history_mut();
+            history.last_settle = Some(LastSettle {
+                token: history.token,
+                kind,
+                state: state_now,
+                revision,
+            });
+            (row.queue, state_now, error_before)
+        });
+        let (queue, state_now, error_before) =
+            settled.expect("the plan is of a task that is there");
+        let failed = kind == SettleKind::Fail;
+        if kind != SettleKind::Release {
+            state.record_outcome(seq, error_before, failed.then_some(now.wall_time_ms));
+        }
+        if failed {
+            state.totals(queue, |totals| totals.failed += 1);
+        }
+        Settled {
+            state: state_now,
+            revision,
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum SettleAction {
+    Complete {
+        result: Bytes,
+    },
+    Fail {
+        error: String,
+        retry_after_ms: Option<u64>,
+        discard: bool,
+    },
+    /// Back to available: no attempt, no abandonment.
+    Release,
+    /// A release after a wait.
+    ReleaseLater {
+        delay_ms: u64,
+    },
+}
+
+impl SettleAction {
+    /// Bytes that the caller brings along.
+    pub fn bytes(&self) -> usize {
+        match self {
+            SettleAction::Complete { result } => result.len(),
+            SettleAction::Fail { error, .. } => error.len(),
+            SettleAction::Release | SettleAction::ReleaseLater { .. } => 0,
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Extend {
+    pub lease: Lease,
+    /// 0: the task's own.
+    pub lease_ms: u64,
+}
+
+impl Extend {
+    pub(crate) fn check(self, state: &State) -> Result<ExtendPlan, Rejection> {
+        let row = state.leased(&self.lease)?;
+        let is_over = row.state() == TaskState::Discarded;
+        // Another task may have started since the lease ran out, and taken the last place that the queue has.
+        let may_run_again =
+            !is_over && state.may_resume(row, &self.lease) && state.has_free_slot(row);
+        let has_time = state.run_until_ms(row.seq) > state.now().lease_time_ms;
+        if !has_time || !may_run_again && !state.holds(row, &self.lease) {
+            return Err(Rejection::LeaseLost { id: self.lease.id });
+        }
+        let given_ms = row
+            .history()
+            .phase
+            .running()
+            .and_then(|(_, given_ms)| given_ms);
+        let lease_ms = match self.lease_ms {
+            0 => given_ms.unwrap_or(row.lease_ms).into(),
+            asked => asked,
+        };
+        Ok(ExtendPlan {
+            seq: row.seq,
+            lease_ms,
+            progress: String::new(),
+        })
+    }
+
+    /// Returns the lease now held, in milliseconds from this entry.
+    pub(crate) fn act(state: &mut State, plan: ExtendPlan) -> u64 {
+        let ExtendPlan {
+            seq,
+            lease_ms,
+            progress,
+        } = plan;
+        let now_ms = state.tables.meta.lease_time_ms;
+        let until_ms = now_ms.after(lease_ms);
+        let until_ms = until_ms.min(state.run_until_ms(seq));
+        state.update(seq, |row| match &mut row.history_mut().phase {
+            Phase::Running(running) | Phase::RunningFor(running, _) => {
+                running.deadline_ms = until_ms;
+            }
+            // The claim that the lease came from is not known any more, so its retry gets other tasks.
+            ran_out => {
+                *ran_out = Phase::Running(RunningLease {
+                    deadline_ms: until_ms,
+                    holder: Arc::default(),
+                    place: 0,
+                });
+            }
+        });
+        state.set_progress(seq, &progress);
+        until_ms.since(now_ms)
+    }
+}
+
+pub enum SettlePlan {
+    /// The lease has settled the task in this direction before: this is a retry.
+    Before(Settled),
+    Now {
+        seq: Seq,
+        action: SettleAction,
+    },
+}
+
+pub struct ExtendPlan {
+    pub seq: Seq,
+    lease_ms: u64,
+    /// Empty keeps the progress that the task has.
+    pub progress: String,
+}
+
+impl TaskRow {
+    pub(crate) fn is_finished_by(&self, action: &SettleAction) -> bool {
+        match action {
+            SettleAction::Complete { .. } => true,
+            SettleAction::Fail { discard, .. } => {
+                *discard || self.history().failures + 1 >= u32::from(self.attempts_max)
+            }
+            SettleAction::Release | SettleAction::ReleaseLater { .. } => false,
+        }
+    }
+}
+
+impl State {
+    /// Extends a lease. Returns its length in milliseconds.
+    pub(crate) fn extend(
+        &mut self,
+        by: Option<&Caller>,
+        extend: Extend,
+        progress: String,
+    ) -> Result<u64, Rejection> {
+        let Lease { namespace, id, .. } = &extend.lease;
+        self.check_task(by, Permission::Work, namespace, id)?;
+        let plan = ExtendPlan {
+            progress,
+            ..extend.check(self)?
+        };
+        Ok(Extend::act(self, plan))
+    }
+
+    fn leased(&self, lease: &Lease) -> Result<&TaskRow, Rejection> {
+        let row = self.task(&lease.namespace, &lease.id);
+        row.ok_or_else(|| Rejection::TaskNotFound {
+            id: lease.id.clone(),
+        })
+    }
+
+    /// Whether the lease ran out and nobody else has had the task since, in the same incarnation. From feature level 2
+    /// on its worker may go on as if it had been in time.
+    fn may_resume(&self, row: &TaskRow, lease: &Lease) -> bool {
+        let history = row.history();
+        let has_run_out = match row.state() {
+            TaskState::Available | TaskState::Retryable => true,
+            TaskState::Discarded => row.payload().is_some(),
+            _ => false,
+        };
+        self.feature_level() >= 2
+            && has_run_out
+            && history.token == lease.token.0
+            && !history.is_settled()
+            && lease.token.incarnation() == Token(self.revision()).incarnation()
+    }
+
+    /// A token of this very entry cannot have reached its holder yet: whoever names it has guessed, and a
+    /// second lease within the entry would carry the same one.
+    fn holds(&self, row: &TaskRow, lease: &Lease) -> bool {
+        row.state() == TaskState::Running
+            && row.history().token == lease.token.0
+            && lease.token != self.new_token
+    }
+}
+
+fn settled_before(row: &TaskRow, lease: &Lease, action: &SettleAction) -> Option<Settled> {
+    let last = row.history().last_settle?;
+    (last.token == lease.token.0 && last.kind == kind(action)).then_some(Settled {
+        state: last.state,
+        revision: last.revision,
+    })
+}
+
+fn kind(action: &SettleAction) -> SettleKind {
+    match action {
+        SettleAction::Complete { .. } => SettleKind::Complete,
+        SettleAction::Fail { .. } => SettleKind::Fail,
+        SettleAction::Release | SettleAction::ReleaseLater { .. } => SettleKind::Release,
+    }
+}
+
+fn settle_row(
+    row: &mut TaskRow,
+    action: SettleAction,
+    now: Now,
+    back_off: BackOff,
+    is_low_on_memory: bool,
+) {
+    let (seq, is_over) = (row.seq, row.is_finished_by(&action));
+    let history = row.history_mut();
+    match action {
+        SettleAction::Complete { result } => {
+            history.phase = Phase::Completed(Completion {
+                finished_ms: now.wall_time_ms,
+                result: Vec::from(result).into(),
+            });
+        }
+        SettleAction::Fail {
+            mut error,
+            retry_after_ms,
+            ..
+        } => {
+            history.failures += 1;
+            let error_bytes_max = match (is_low_on_memory, is_over) {
+                (true, false) => ERROR_BYTES_CROWDED,
+                (true, true) if now.level >= 2 => ERROR_BYTES_DISCARDED_CROWDED,
+                _ => error.len(),
+            };
+            error.truncate(error.floor_char_boundary(error_bytes_max));
+            history.error = (!error.is_empty()).then(|| error.into());
+            history.phase = if is_over {
+                now.discarded()
+            } else {
+                let wait_ms =
+                    retry_after_ms.unwrap_or_else(|| back_off.wait_ms(history.failures, seq));
+                now.retryable(wait_ms.min(NOT_BEFORE_AHEAD_MS_MAX))
+            };
+        }
+        SettleAction::Release => history.phase = now.available(),
+        SettleAction::ReleaseLater { delay_ms } => history.phase = now.retryable(delay_ms),
+    }
+}

@@ -1,0 +1,146 @@
+//! What happens as time passes: leases and attempts time out, and delayed tasks fall due. It runs at the start of each
+//! entry, for at most `tick_items_max` items of each kind.
+
+use super::settle::{Settle, SettleAction, SettlePlan};
+use crate::index::first_until;
+use crate::model::{LeaseTime, Seq, WallTime, failure};
+use crate::store::State;
+use limits::ABANDONMENTS_MAX;
+
+/// The earliest moment of each clock at which an entry would move something.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Deadlines {
+    pub lease_time_ms: Option<LeaseTime>,
+    pub wall_time_ms: Option<WallTime>,
+    /// The wall time at which the leader should look at the schedules.
+    pub schedule_ms: Option<WallTime>,
+}
+
+impl State {
+    pub(crate) fn advance(&mut self, lease_time_ms: LeaseTime, wall_time_ms: WallTime) {
+        let meta = &mut self.tables.meta;
+        meta.lease_time_ms = meta.lease_time_ms.max(lease_time_ms);
+        if meta.feature_level >= 2 {
+            meta.delay_time_ms.0 += wall_time_ms.since(meta.wall_time_ms);
+            meta.wall_time_ms = wall_time_ms;
+        } else {
+            meta.wall_time_ms = meta.wall_time_ms.max(wall_time_ms);
+        }
+        self.expire_leases();
+        self.release_due();
+        self.reopen_rate_limited();
+        self.enforce_retention();
+        self.expire_record_leases();
+        self.expire_records();
+        self.expire_recent_writes();
+    }
+
+    pub fn next_deadlines(&self) -> Deadlines {
+        let meta = &self.tables.meta;
+        let index = &self.index;
+        let discarded_ms_max = self.bounds.discarded_age_ms_max;
+        let with_payload = index.ended_with_payload.first();
+        let delays = index.delays.first().map(|(until, _)| *until);
+        let starts_again = index.starts_again.first().map(|(at, _)| *at);
+        let ends = self.record_index.ends.first();
+        let moments = [
+            index.due.first().map(|(at, _)| *at),
+            self.next_expiration().map(|(at, _)| at),
+            delays.map(|until| meta.wall_time_at(until)),
+            starts_again.map(|at| meta.wall_time_at(at)),
+            ends.map(|row| meta.wall_time_at(row.end_ms)),
+            index.kept_until.first().map(|(until, _)| *until),
+            with_payload.map(|(ended, _)| ended.after(discarded_ms_max)),
+            (!self.overfull.is_empty()).then_some(WallTime(0)),
+        ];
+        let leases = [
+            index.leases.first().map(|(deadline, _)| *deadline),
+            self.record_index.first_deadline_ms(),
+            self.recent_writes_expire_at(),
+        ];
+        Deadlines {
+            lease_time_ms: leases.into_iter().flatten().min(),
+            wall_time_ms: moments.into_iter().flatten().min(),
+            schedule_ms: self.next_schedule_ms(),
+        }
+    }
+
+    /// Ends an attempt that takes too long, as if it had failed. Returns whether it does.
+    pub(crate) fn time_out(&mut self, seq: Seq) -> bool {
+        if self.run_until_ms(seq) > self.now().lease_time_ms {
+            return false;
+        }
+        let fail = SettlePlan::Now {
+            seq,
+            action: SettleAction::Fail {
+                error: failure::TIMED_OUT.into(),
+                retry_after_ms: None,
+                discard: false,
+            },
+        };
+        Settle::act(self, fail);
+        true
+    }
+
+    pub(crate) fn expire_leases(&mut self) {
+        let now = self.now().lease_time_ms;
+        for _ in 0..self.bounds.tick_items_max {
+            let Some(seq) = first_until(&self.index.leases, now) else {
+                return;
+            };
+            self.abandon(seq);
+        }
+    }
+
+    fn abandon(&mut self, seq: Seq) {
+        if self.time_out(seq) {
+            return;
+        }
+        let now = self.now();
+        let rules = self.settings_of(seq);
+        let ended = self.update(seq, |row| {
+            let (most, wait_ms) = match now.level {
+                2.. => {
+                    let most = ABANDONMENTS_MAX.max(row.attempts_max.into());
+                    let crashes = row.history().abandonments + 1;
+                    let wait_ms = rules.back_off.wait_ms(crashes, seq);
+                    (rules.crashes_max.unwrap_or(most), wait_ms)
+                }
+                ..2 => (ABANDONMENTS_MAX, 0),
+            };
+            let history = row.history_mut();
+            history.abandonments += 1;
+            let error_before = match history.abandonments >= most {
+                true => {
+                    history.phase = now.discarded();
+                    let error = failure::leases_ran_out(now.level, most);
+                    Some(history.error.replace(error.into()))
+                }
+                false => {
+                    history.phase = now.retryable(wait_ms);
+                    None
+                }
+            };
+            (row.queue, error_before)
+        });
+        let Some((queue, error_before)) = ended else {
+            return;
+        };
+        if let Some(error_before) = error_before {
+            self.record_outcome(seq, error_before, Some(now.wall_time_ms));
+        }
+        self.totals(queue, |totals| totals.abandoned += 1);
+    }
+
+    pub(crate) fn release_due(&mut self) {
+        let now = self.now();
+        for _ in 0..self.bounds.tick_items_max {
+            let due = first_until(&self.index.due, now.wall_time_ms);
+            let delayed = || first_until(&self.index.delays, now.delay_time_ms);
+            let Some(seq) = due.or_else(delayed) else {
+                return;
+            };
+            self.update(seq, |row| row.release(now));
+        }
+    }
+}

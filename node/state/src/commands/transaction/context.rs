@@ -1,0 +1,117 @@
+//! The state before a write, as its effects see it. Each makes a new row of it, so nothing has changed yet.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::commands::settle::{Extend, Lease};
+use crate::model::{
+    DelayTime, Key, LeaseEnd, LeaseRow, LeaseTime, Name, NamespaceId, RecordRow, Rejection, TaskId,
+    Token,
+};
+use crate::store::{OtherEffects, State};
+
+/// A lease that the caller holds.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum HeldLease {
+    Task { id: TaskId, token: Token },
+    Record { key: Key, token: Token },
+}
+
+/// Why an effect cannot happen.
+#[derive(Debug, PartialEq, Eq)]
+pub enum EffectError {
+    /// The record is leased by another, or the sum is beyond its bound: that may change.
+    Blocked(Key),
+    Rejected(Rejection),
+}
+
+impl From<Rejection> for EffectError {
+    fn from(why: Rejection) -> EffectError {
+        EffectError::Rejected(why)
+    }
+}
+
+/// The state before the write, and the leases that are among its conditions.
+pub struct WriteContext<'a> {
+    pub state: &'a State,
+    pub namespace: &'a Name,
+    /// The number that the namespace has, or will have.
+    pub number: NamespaceId,
+    pub held: BTreeSet<&'a Key>,
+    pub together: OtherEffects<'a>,
+}
+
+impl<'a> WriteContext<'a> {
+    pub fn record(&self, key: &Key) -> Option<&'a RecordRow> {
+        self.state.live_record(self.number, key)
+    }
+
+    /// Refuses a lease that the caller does not hold.
+    pub fn check_held(&self, held: &HeldLease) -> Result<(), Rejection> {
+        match held {
+            HeldLease::Record { key, token } => self.leased(key, *token).map(|_| ()),
+            HeldLease::Task { id, token } => {
+                let lease = self.lease_on_task(id, *token);
+                // A worker that may extend a lease holds it.
+                let extend = Extend { lease, lease_ms: 0 };
+                extend.check(self.state).map(|_| ())
+            }
+        }
+    }
+
+    pub fn lease_on_task(&self, id: &TaskId, token: Token) -> Lease {
+        Lease {
+            namespace: self.namespace.clone(),
+            id: id.clone(),
+            token,
+        }
+    }
+
+    /// The record with the lease on it that the token holds.
+    pub fn leased(
+        &self,
+        key: &Key,
+        token: Token,
+    ) -> Result<(&'a RecordRow, &'a LeaseRow), Rejection> {
+        let lost = || Rejection::RecordLeaseLost { key: key.clone() };
+        let row = self.record(key).ok_or_else(lost)?;
+        let lease = row.lease(&self.state.tables.meta);
+        let lease = lease.filter(|lease| lease.token == token.0);
+        Ok((row, lease.ok_or_else(lost)?))
+    }
+
+    /// The record, if there is one. A leased one changes only in a write that holds the lease.
+    pub fn changeable(&self, key: &Key) -> Result<Option<&'a RecordRow>, EffectError> {
+        let row = self.record(key);
+        let is_leased = row.is_some_and(|row| row.lease(&self.state.tables.meta).is_some());
+        match is_leased && !self.held.contains(key) {
+            true => Err(EffectError::Blocked(key.clone())),
+            false => Ok(row),
+        }
+    }
+
+    /// The lease on a record that is given a value.
+    pub fn lease_of_value(&self, row: &RecordRow) -> Option<Box<LeaseRow>> {
+        let mut lease = row.lease(&self.state.tables.meta)?.clone();
+        if lease.end == LeaseEnd::DropUnlessPut {
+            lease.end = LeaseEnd::Keep;
+        }
+        Some(Box::new(lease))
+    }
+
+    pub fn new_row(&self, key: &Key, value: &[u8]) -> RecordRow {
+        RecordRow::new(self.number, self.state.revision(), key.as_str(), value)
+    }
+
+    pub fn end_after(&self, ttl_ms: u64) -> DelayTime {
+        match ttl_ms {
+            0 => DelayTime::NONE,
+            ttl_ms => self.state.tables.meta.delay_time_ms.after(ttl_ms),
+        }
+    }
+
+    pub fn deadline_after(&self, lease_ms: u64) -> LeaseTime {
+        self.state.now().lease_time_ms.after(lease_ms)
+    }
+}

@@ -1,0 +1,108 @@
+//! What every effect implements, and the changes that it can plan.
+
+use super::context::{EffectError, WriteContext};
+use crate::commands::create::CreatePlan;
+use crate::commands::settle::{ExtendPlan, SettlePlan};
+use crate::model::{Changed, Key, Name, NewTask, RecordRow, TaskId, UniqueKey};
+use crate::store::State;
+
+pub trait EffectRule {
+    fn subject(&self) -> EffectTarget<'_>;
+
+    /// Bytes that the caller brings along, about.
+    fn bytes(&self) -> usize {
+        0
+    }
+
+    /// Whether the effect puts, adds or creates something. A store that is nearly full refuses such writes first.
+    fn adds_data(&self) -> bool {
+        false
+    }
+
+    /// Whether the effect may add rows or bytes to the store.
+    fn may_grow(&self, _: &State, _: &Name) -> bool {
+        self.adds_data()
+    }
+
+    /// Decides what the effect will do, and changes nothing.
+    fn check(&self, before: &WriteContext<'_>) -> Result<PlannedEffect, EffectError>;
+}
+
+/// The change that an effect will make.
+pub enum PlannedEffect {
+    /// The key gets this row. `sum` is the new value of an add.
+    Record {
+        row: RecordRow,
+        sum: Option<i64>,
+    },
+    Create(Box<CreatePlan>),
+    Settle(SettlePlan),
+    Extend(ExtendPlan),
+    /// A record to delete is not there, or another task has the unique key of one to create.
+    Nothing,
+}
+
+impl From<RecordRow> for PlannedEffect {
+    fn from(row: RecordRow) -> PlannedEffect {
+        PlannedEffect::Record { row, sum: None }
+    }
+}
+
+/// The record or task that an effect changes.
+#[derive(Debug, Clone, Copy)]
+pub enum EffectTarget<'a> {
+    Record(&'a Key),
+    NewTask {
+        queue: &'a Name,
+        task: &'a NewTask,
+        unique: Option<&'a UniqueKey>,
+        /// The task that waits for the new one.
+        parent: Option<&'a TaskId>,
+    },
+    /// A task whose lease the caller holds.
+    HeldTask {
+        id: &'a TaskId,
+        /// Whether the effect finishes the task for good.
+        finishes: bool,
+    },
+}
+
+/// A record, task or unique key that only one effect of a write may change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum ExclusiveTarget<'a> {
+    Record(&'a Key),
+    Task(&'a TaskId),
+    Unique { queue: &'a Name, key: &'a str },
+}
+
+impl From<ExclusiveTarget<'_>> for Changed {
+    fn from(single: ExclusiveTarget<'_>) -> Changed {
+        match single {
+            ExclusiveTarget::Record(key) => Changed::Record(key.clone()),
+            ExclusiveTarget::Task(id) => Changed::Task(id.clone()),
+            ExclusiveTarget::Unique { key, .. } => Changed::UniqueKey(key.to_owned()),
+        }
+    }
+}
+
+impl<'a> EffectTarget<'a> {
+    pub fn singles(self) -> impl Iterator<Item = ExclusiveTarget<'a>> {
+        let (first, unique) = match self {
+            EffectTarget::Record(key) => (ExclusiveTarget::Record(key), None),
+            EffectTarget::HeldTask { id, .. } => (ExclusiveTarget::Task(id), None),
+            EffectTarget::NewTask {
+                queue,
+                task,
+                unique,
+                ..
+            } => {
+                let unique = unique.map(|unique| ExclusiveTarget::Unique {
+                    queue,
+                    key: &unique.key,
+                });
+                (ExclusiveTarget::Task(&task.id), unique)
+            }
+        };
+        [first].into_iter().chain(unique)
+    }
+}

@@ -1,0 +1,68 @@
+//! Takes the lease on a record, which need not exist.
+
+use serde::{Deserialize, Serialize};
+use taskstore_api::v1;
+
+use crate::commands::transaction::context::{EffectError, WriteContext};
+use crate::commands::transaction::effect_rule::{EffectRule, EffectTarget, PlannedEffect};
+use crate::model::{Key, LeaseEnd, LeaseRow, Name, RecordRow};
+use crate::store::State;
+use crate::validate::{Fields, Invalid};
+use limits::LEASE_MS_DEFAULT;
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Acquire {
+    pub key: Key,
+    pub holder: String,
+    pub lease_ms: u64,
+    /// The record goes when the lease ends. Otherwise its value stays for the next holder.
+    pub drop: bool,
+}
+
+impl Acquire {
+    pub fn read(at: Fields, acquire: v1::Acquire) -> Result<Acquire, Invalid> {
+        Ok(Acquire {
+            key: at.key("key", &acquire.key)?,
+            holder: acquire.holder,
+            lease_ms: match acquire.lease_ms {
+                0 => LEASE_MS_DEFAULT,
+                asked => asked,
+            },
+            drop: acquire.drop,
+        })
+    }
+}
+
+impl EffectRule for Acquire {
+    fn subject(&self) -> EffectTarget<'_> {
+        EffectTarget::Record(&self.key)
+    }
+
+    fn may_grow(&self, state: &State, namespace: &Name) -> bool {
+        state.record(namespace, &self.key).is_none()
+    }
+
+    fn check(&self, before: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
+        let found = before.changeable(&self.key)?;
+        let has_value = found.is_some_and(|row| !row.has_no_value());
+        let row = found.cloned();
+        let row = row.unwrap_or_else(|| before.new_row(&self.key, b""));
+        let lease = LeaseRow {
+            token: before.state.revision(),
+            deadline_ms: before.deadline_after(self.lease_ms),
+            lease_ms: self.lease_ms,
+            holder: self.holder.as_str().into(),
+            end: match self.drop {
+                true => LeaseEnd::Drop,
+                false if has_value || before.state.feature_level() < 5 => LeaseEnd::Keep,
+                false => LeaseEnd::DropUnlessPut,
+            },
+        };
+        let row = RecordRow {
+            revision: before.state.revision(),
+            lease: Some(Box::new(lease)),
+            ..row
+        };
+        Ok(row.into())
+    }
+}

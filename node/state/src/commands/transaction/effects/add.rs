@@ -1,0 +1,73 @@
+//! Adds to the decimal number that is the value of a record.
+
+use serde::{Deserialize, Serialize};
+use taskstore_api::v1;
+
+use crate::commands::transaction::context::{EffectError, WriteContext};
+use crate::commands::transaction::effect_rule::{EffectRule, EffectTarget, PlannedEffect};
+use crate::model::{Key, RecordRow, Rejection};
+use crate::validate::{Fields, Invalid};
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Add {
+    /// Where there is no record, the number is 0.
+    pub key: Key,
+    pub by: i64,
+    pub max: Option<i64>,
+    /// Counts from the first add; 0: the record never ends.
+    pub ttl_ms: u64,
+}
+
+impl Add {
+    pub fn read(at: Fields, add: v1::Add) -> Result<Add, Invalid> {
+        Ok(Add {
+            key: at.key("key", &add.key)?,
+            by: add.by,
+            max: add.max,
+            ttl_ms: add.ttl_ms,
+        })
+    }
+}
+
+impl EffectRule for Add {
+    fn subject(&self) -> EffectTarget<'_> {
+        EffectTarget::Record(&self.key)
+    }
+
+    fn adds_data(&self) -> bool {
+        true
+    }
+
+    fn check(&self, before: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
+        let Add {
+            key,
+            by,
+            max,
+            ttl_ms,
+        } = self;
+        let found = before.changeable(key)?;
+        let no_number = || Rejection::NotANumber { key: key.clone() };
+        let value = match found {
+            Some(row) if !row.has_no_value() => number(row.value()).ok_or_else(no_number)?,
+            _ => 0,
+        };
+        let sum = i128::from(value) + i128::from(*by);
+        // A number above a bound that was lowered can still become less.
+        if *by > 0 && max.is_some_and(|max| sum > i128::from(max)) {
+            return Err(EffectError::Blocked(key.clone()));
+        }
+        let sum = i64::try_from(sum).map_err(|_| no_number())?;
+        let row = RecordRow {
+            end_ms: found.map_or_else(|| before.end_after(*ttl_ms), |row| row.end_ms),
+            lease: found.and_then(|row| before.lease_of_value(row)),
+            ..before.new_row(key, sum.to_string().as_bytes())
+        };
+        let sum = Some(sum);
+        Ok(PlannedEffect::Record { row, sum })
+    }
+}
+
+/// Spaces and line ends around a number are left by tools that write text.
+fn number(value: &[u8]) -> Option<i64> {
+    std::str::from_utf8(value).ok()?.trim().parse().ok()
+}

@@ -1,0 +1,34 @@
+//! Deletes a record, if there is one.
+
+use serde::{Deserialize, Serialize};
+use taskstore_api::v1;
+
+use crate::commands::transaction::context::{EffectError, WriteContext};
+use crate::commands::transaction::effect_rule::{EffectRule, EffectTarget, PlannedEffect};
+use crate::model::Key;
+use crate::validate::{Fields, Invalid};
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Delete {
+    pub key: Key,
+}
+
+impl Delete {
+    pub fn read(at: Fields, delete: v1::Delete) -> Result<Delete, Invalid> {
+        let key = at.key("key", &delete.key)?;
+        Ok(Delete { key })
+    }
+}
+
+impl EffectRule for Delete {
+    fn subject(&self) -> EffectTarget<'_> {
+        EffectTarget::Record(&self.key)
+    }
+
+    fn check(&self, before: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
+        let found = before.changeable(&self.key)?;
+        Ok(found.map_or(PlannedEffect::Nothing, |row| {
+            row.tombstone(before.state.revision()).into()
+        }))
+    }
+}

@@ -1,0 +1,52 @@
+//! Sets the value of a record.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use taskstore_api::v1;
+
+use crate::commands::transaction::context::{EffectError, WriteContext};
+use crate::commands::transaction::effect_rule::{EffectRule, EffectTarget, PlannedEffect};
+use crate::model::{Key, RecordRow};
+use crate::validate::{Fields, Invalid};
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Put {
+    pub key: Key,
+    pub value: Bytes,
+    /// 0: the record never ends.
+    pub ttl_ms: u64,
+}
+
+impl Put {
+    pub fn read(at: Fields, put: v1::Put) -> Result<Put, Invalid> {
+        Ok(Put {
+            key: at.key("key", &put.key)?,
+            value: put.value,
+            ttl_ms: put.ttl_ms,
+        })
+    }
+}
+
+impl EffectRule for Put {
+    fn subject(&self) -> EffectTarget<'_> {
+        EffectTarget::Record(&self.key)
+    }
+
+    fn bytes(&self) -> usize {
+        self.value.len()
+    }
+
+    fn adds_data(&self) -> bool {
+        true
+    }
+
+    fn check(&self, before: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
+        let found = before.changeable(&self.key)?;
+        let row = RecordRow {
+            end_ms: before.end_after(self.ttl_ms),
+            lease: found.and_then(|row| before.lease_of_value(row)),
+            ..before.new_row(&self.key, &self.value)
+        };
+        Ok(row.into())
+    }
+}

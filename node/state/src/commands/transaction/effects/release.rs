@@ -1,0 +1,24 @@
+//! Ends the lease on a record. Callers ask for it as a settle.
+
+use serde::{Deserialize, Serialize};
+
+use crate::commands::transaction::context::{EffectError, WriteContext};
+use crate::commands::transaction::effect_rule::{EffectRule, EffectTarget, PlannedEffect};
+use crate::model::{Key, Token};
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Release {
+    pub key: Key,
+    pub token: Token,
+}
+
+impl EffectRule for Release {
+    fn subject(&self) -> EffectTarget<'_> {
+        EffectTarget::Record(&self.key)
+    }
+
+    fn check(&self, before: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
+        let (row, _) = before.leased(&self.key, self.token)?;
+        Ok(row.without_lease(before.state.revision()).into())
+    }
+}

@@ -1,0 +1,61 @@
+//! The hash of a row: 128 bits of XXH3 over its table and its persisted bytes. Rows' hashes are added up, so the sum
+//! does not depend on order and follows a change by one subtraction and one addition. It tells members and copies that
+//! differ by accident; who could forge one has other ways.
+
+use std::borrow::Cow;
+
+use serde::Serialize;
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::row::Row;
+use crate::model::{Meta, TaskRow};
+
+/// The byte before those of `Meta`.
+const META: u8 = 1;
+
+/// The byte that state_now for the first table.
+const TABLES_FROM: u8 = 2;
+
+/// The hash of a state whose rows come one by one, without keeping them.
+#[derive(Debug, Default)]
+pub struct RowsHash {
+    sum: u128,
+    scratch: Vec<u8>,
+}
+
+impl RowsHash {
+    pub fn meta(&mut self, meta: &Meta) {
+        let hash = xxh3_128(&append_encoded(meta, vec![META]));
+        self.sum = self.sum.wrapping_add(hash);
+    }
+
+    pub fn row(&mut self, row: &Row<'_>) {
+        self.sum = self.sum.wrapping_add(row_hash(row, &mut self.scratch));
+    }
+
+    /// The `State::hash` of a state with these rows.
+    pub fn sum(&self) -> u128 {
+        self.sum
+    }
+}
+
+pub(crate) fn row_hash(row: &Row<'_>, scratch: &mut Vec<u8>) -> u128 {
+    scratch.clear();
+    let mut bytes = append_encoded(row, std::mem::take(scratch));
+    bytes[0] += TABLES_FROM;
+    *scratch = bytes;
+    xxh3_128(scratch)
+}
+
+impl TaskRow {
+    /// Computes the hash from_start after a change, keeps and returns it.
+    pub(crate) fn rehash(&mut self, scratch: &mut Vec<u8>) -> u128 {
+        let hash = row_hash(&Row::Task(Cow::Borrowed(self)), scratch);
+        self.hash = hash.to_le_bytes();
+        hash
+    }
+}
+
+fn append_encoded<T: Serialize>(value: &T, before: Vec<u8>) -> Vec<u8> {
+    postcard::to_extend(value, before).expect("rows are plain values and a Vec grows")
+}

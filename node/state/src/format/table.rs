@@ -1,0 +1,136 @@
+//! A table of rows that are found by a key, with the sum of their hashes.
+
+use std::borrow::Cow;
+use std::fmt::Debug;
+use std::ops::Deref;
+use std::sync::Arc;
+
+use imbl::OrdMap;
+
+use super::hash::row_hash;
+use super::row::{InvalidSnapshot, Row};
+use crate::model::{
+    DetailsRow, ErrorsRow, LinksRow, Name, NamespaceId, ParentRow, QueueId, ScheduleRow, Seq,
+    TurnRow, UniqueKeyRow,
+};
+
+macro_rules! keyed {
+    ($($table:ident: $row:ty, $key:ty = |$of:ident| $value:expr $(, $bytes:expr)?;)*) => {$(
+        impl Keyed for $row {
+            type Key = $key;
+            const TABLE: &'static str = stringify!($table);
+
+            fn key(&self) -> $key {
+                let $of = self;
+                $value
+            }
+
+            fn row(&self) -> Row<'_> {
+                Row::$table(Cow::Borrowed(self))
+            }
+
+            $(fn bytes(&self) -> u64 {
+                let $of = self;
+                $bytes
+            })?
+        }
+    )*};
+}
+
+// A row of each table, its key, and its bytes if the store has a limit for them.
+keyed! {
+    Key: UniqueKeyRow, Seq = |row| row.seq;
+    Tie: LinksRow, Seq = |row| row.seq;
+    Turn: TurnRow, (QueueId, Arc<str>) = |row| (row.queue, row.group.clone());
+    Parent: ParentRow, Seq = |row| row.seq;
+    Schedule: ScheduleRow, (NamespaceId, Name) = |row| (row.namespace, row.name.clone()), row.bytes();
+    Errors: ErrorsRow, Seq = |row| row.seq, row.bytes();
+    Details: DetailsRow, Seq = |row| row.seq, row.bytes();
+}
+
+pub trait Keyed: Clone + Debug {
+    type Key: Ord + Clone + Debug;
+    /// The name of the table in errors.
+    const TABLE: &'static str;
+
+    fn key(&self) -> Self::Key;
+
+    fn row(&self) -> Row<'_>;
+
+    /// The memory that the row takes, about, if the store has a limit for it.
+    fn bytes(&self) -> u64 {
+        0
+    }
+}
+
+#[derive(Debug, Clone)]
+pub struct Table<R: Keyed> {
+    rows: OrdMap<R::Key, Arc<R>>,
+    hash: u128,
+    bytes: u64,
+}
+
+impl<R: Keyed> Default for Table<R> {
+    fn default() -> Table<R> {
+        Table {
+            rows: OrdMap::new(),
+            hash: 0,
+            bytes: 0,
+        }
+    }
+}
+
+/// Only `set` and `take` change a table, because the hash has to follow.
+impl<R: Keyed> Deref for Table<R> {
+    type Target = OrdMap<R::Key, Arc<R>>;
+
+    fn deref(&self) -> &OrdMap<R::Key, Arc<R>> {
+        &self.rows
+    }
+}
+
+impl<R: Keyed> Table<R> {
+    /// Returns the row that the key had before.
+    pub(crate) fn set(&mut self, row: R, scratch: &mut Vec<u8>) -> Option<Arc<R>> {
+        self.hash = self.hash.wrapping_add(row_hash(&row.row(), scratch));
+        self.bytes += row.bytes();
+        let before = self.rows.insert(row.key(), Arc::new(row))?;
+        self.hash = self.hash.wrapping_sub(row_hash(&before.row(), scratch));
+        self.bytes -= before.bytes();
+        Some(before)
+    }
+
+    pub(crate) fn take(&mut self, key: &R::Key, scratch: &mut Vec<u8>) -> Option<Arc<R>> {
+        // To remove what is not there would copy a part of the map.
+        self.rows.get(key)?;
+        let row = self.rows.remove(key)?;
+        self.hash = self.hash.wrapping_sub(row_hash(&row.row(), scratch));
+        self.bytes -= row.bytes();
+        Some(row)
+    }
+
+    /// Refuses a row of a snapshot that does not follow the last one, or whose owner `has_owner` says is not there.
+    pub(crate) fn check_next(&self, row: &R, has_owner: bool) -> Result<(), InvalidSnapshot> {
+        let is_next = self.get_max().is_none_or(|(last, _)| *last < row.key());
+        match is_next && has_owner {
+            true => Ok(()),
+            false => Err(InvalidSnapshot(format!(
+                "{} {:?} is out of order, twice or without owner",
+                R::TABLE,
+                row.key()
+            ))),
+        }
+    }
+
+    pub fn all(&self) -> impl Iterator<Item = Row<'_>> {
+        self.rows.values().map(|row| row.row())
+    }
+
+    pub fn hash(&self) -> u128 {
+        self.hash
+    }
+
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+}

@@ -1,0 +1,38 @@
+//! Allocates the ids of queues and namespaces.
+
+use std::collections::BTreeSet;
+
+/// Gives out the numbers of queues or of namespaces. Rows name them, so they stay small: a free one is given next.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct IdAllocator {
+    /// All numbers from here on are free, and the one before is taken.
+    end: u32,
+    /// Free numbers below the end.
+    free: BTreeSet<u32>,
+}
+
+impl IdAllocator {
+    pub fn next(&self) -> u32 {
+        self.free.first().copied().unwrap_or(self.end)
+    }
+
+    pub fn end(&self) -> u32 {
+        self.end
+    }
+
+    pub fn take(&mut self, number: u32) {
+        if number < self.end {
+            self.free.remove(&number);
+        } else {
+            self.free.extend(self.end..number);
+            self.end = number + 1;
+        }
+    }
+
+    pub fn release(&mut self, number: u32) {
+        self.free.insert(number);
+        while self.end > 0 && self.free.remove(&(self.end - 1)) {
+            self.end -= 1;
+        }
+    }
+}

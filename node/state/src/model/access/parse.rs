@@ -1,0 +1,194 @@
+//! Reads rules as users have written them. Each error names the field at fault and what it must be.
+
+use taskstore_api::v1;
+
+use super::pattern::Pattern;
+use super::permission::{Caller, Permission};
+use super::policy::{AccessPolicy, AccessRule};
+use super::row::{AccessRow, Issuer};
+use crate::model::id::{Key, Malformed, Name};
+use limits::{ACCESS_ENTRIES_MAX, ACCESS_RULES_MAX, ISSUER_KEYS_BYTES_MAX};
+
+type Parsed<T> = Result<T, Malformed>;
+
+fn invalid<T>(field: &str, bound: impl std::fmt::Display) -> Parsed<T> {
+    Err(Malformed(format!("{field} {bound}")))
+}
+
+pub fn parse_access(access: &v1::Access) -> Parsed<AccessRow> {
+    if access.rules.len() > ACCESS_RULES_MAX {
+        return invalid("rules", format!("must be at most {ACCESS_RULES_MAX}"));
+    }
+    let rules = access.rules.iter().enumerate();
+    let rules = rules.map(|(at, one)| parse_rule(&format!("rules[{at}]"), one));
+    let issuer = access.issuer.as_ref().map(|issuer| Issuer {
+        url: issuer.url.clone(),
+        keys: issuer.keys.clone(),
+    });
+    if issuer
+        .as_ref()
+        .is_some_and(|issuer| issuer.keys.len() > ISSUER_KEYS_BYTES_MAX)
+    {
+        let bound = format!("must have at most {ISSUER_KEYS_BYTES_MAX} bytes");
+        return invalid("issuer.keys", bound);
+    }
+    Ok(AccessRow {
+        access: AccessPolicy {
+            rules: rules.collect::<Parsed<_>>()?,
+        },
+        audiences: access.audiences.clone(),
+        issuer,
+        replaced: Vec::new(),
+        revoked: access.revoked.clone(),
+    })
+}
+
+fn parse_rule(at: &str, rule: &v1::AccessRule) -> Parsed<AccessRule> {
+    for (field, is_missing) in [("to", rule.to.is_empty()), ("may", rule.may.is_empty())] {
+        if is_missing {
+            return invalid(&format!("{at}.{field}"), "must not be empty");
+        }
+    }
+    let namespaces = parse_each(at, "namespaces", &rule.namespaces, |text| Name::parse(text))?;
+    let default = || vec![Name::parse("default").expect("a good name")];
+    Ok(AccessRule {
+        to: parse_each(at, "to", &rule.to, caller)?,
+        may: parse_each(at, "may", &rule.may, |word| {
+            let known = || Malformed("must be Create, Work, Read, Write or Manage".into());
+            Permission::parse(word).ok_or_else(known)
+        })?,
+        queues: patterns(at, "queues", &rule.queues, |text| Name::parse(text).err())?,
+        keys: patterns(at, "keys", &rule.keys, |text| Key::parse(text).err())?,
+        namespaces: match namespaces.is_empty() {
+            true => default(),
+            false => namespaces,
+        },
+    })
+}
+
+fn parse_each<A, T>(
+    at: &str,
+    field: &str,
+    items: &[A],
+    read: impl Fn(&A) -> Parsed<T>,
+) -> Parsed<Vec<T>> {
+    if items.len() > ACCESS_ENTRIES_MAX {
+        let bound = format!("must have at most {ACCESS_ENTRIES_MAX} entries");
+        return invalid(&format!("{at}.{field}"), bound);
+    }
+    let items = items.iter().enumerate();
+    let items = items.map(|(index, item)| {
+        let named = |bound| Malformed(format!("{at}.{field}[{index}] {bound}"));
+        read(item).map_err(named)
+    });
+    items.collect()
+}
+
+fn patterns(
+    at: &str,
+    field: &str,
+    texts: &[String],
+    malformed: impl Fn(&str) -> Option<Malformed>,
+) -> Parsed<Option<Vec<Pattern>>> {
+    let patterns = parse_each(at, field, texts, |text| {
+        let pattern = Pattern::parse(text);
+        let pattern =
+            pattern.ok_or(Malformed("must be a name, with `*` only at the end".into()))?;
+        match malformed(pattern.text()).filter(|_| !pattern.text().is_empty()) {
+            Some(malformed) => Err(malformed),
+            None => Ok(pattern),
+        }
+    })?;
+    Ok((!patterns.is_empty()).then_some(patterns))
+}
+
+fn caller(caller: &v1::AccessCaller) -> Parsed<Caller> {
+    let v1::AccessCaller {
+        service_account,
+        namespace,
+        token,
+        certificate,
+    } = caller;
+    let given = [service_account, token, certificate];
+    if given.into_iter().filter(|name| !name.is_empty()).count() != 1 {
+        return Err(Malformed(
+            "must have one of serviceAccount, token and certificate".into(),
+        ));
+    }
+    if service_account.is_empty() != namespace.is_empty() {
+        return Err(Malformed(
+            "must have a namespace for a serviceAccount, and for nothing else".into(),
+        ));
+    }
+    Ok(if !service_account.is_empty() {
+        Caller::ServiceAccount {
+            namespace: namespace.clone(),
+            name: service_account.clone(),
+        }
+    } else if !token.is_empty() {
+        Caller::Token(token.clone())
+    } else {
+        Caller::Certificate(certificate.clone())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_wrong_with_a_rule_is_named() {
+        let good = || v1::AccessRule {
+            to: vec![v1::AccessCaller {
+                token: "on-call".into(),
+                ..Default::default()
+            }],
+            may: vec!["Read".into()],
+            ..Default::default()
+        };
+        let read = |change: fn(&mut v1::AccessRule)| {
+            let mut rule = good();
+            change(&mut rule);
+            let rules = vec![good(), rule];
+            parse_access(&v1::Access {
+                rules,
+                ..Default::default()
+            })
+        };
+        let row = read(|_| {}).expect("good rules");
+        assert_eq!(row.access.rules[1].namespaces[0].as_str(), "default");
+        type Change = fn(&mut v1::AccessRule);
+        let table: [(Change, &str); 8] = [
+            (|rule| rule.to.clear(), "rules[1].to must not be empty"),
+            (|rule| rule.may.clear(), "rules[1].may must not be empty"),
+            (
+                |rule| rule.may.push("read".into()),
+                "rules[1].may[1] must be Create",
+            ),
+            (
+                |rule| rule.queues = vec!["a".into(), "a*b".into()],
+                "rules[1].queues[1] must be a name",
+            ),
+            (
+                |rule| rule.queues = vec!["a b".into()],
+                "rules[1].queues[0] must be 1 to 63",
+            ),
+            (
+                |rule| rule.keys = vec!["$a*".into()],
+                "rules[1].keys[0] must not start with '$'",
+            ),
+            (
+                |rule| rule.to[0].certificate = "c".into(),
+                "rules[1].to[0] must have one of",
+            ),
+            (
+                |rule| rule.to[0].namespace = "n".into(),
+                "rules[1].to[0] must have a namespace",
+            ),
+        ];
+        for (change, expected) in table {
+            let told = read(change).expect_err(expected).0;
+            assert!(told.starts_with(expected), "{told}");
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! Names with a star at the end. Of two patterns, one covers the other or they have nothing in common.
+
+use derive_more::Display;
+use serde::{Deserialize, Serialize};
+
+/// A name, or the beginning of names.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize, Deserialize)]
+#[display("{text}{}", if *is_exact { "" } else { "*" })]
+pub struct Pattern {
+    text: String,
+    is_exact: bool,
+}
+
+impl Pattern {
+    /// Every name.
+    pub const ALL: &[Pattern] = &[Pattern {
+        text: String::new(),
+        is_exact: false,
+    }];
+
+    /// Reads a pattern as users write it. A star state_now only at the end.
+    pub fn parse(text: &str) -> Option<Pattern> {
+        let (text, is_exact) = match text.strip_suffix('*') {
+            Some(prefix) => (prefix, false),
+            None => (text, true),
+        };
+        if text.contains('*') || is_exact && text.is_empty() {
+            return None;
+        }
+        Some(Pattern {
+            text: text.to_owned(),
+            is_exact,
+        })
+    }
+
+    pub fn prefix(text: &str) -> Pattern {
+        Pattern {
+            text: text.to_owned(),
+            is_exact: false,
+        }
+    }
+
+    pub(crate) fn exact(text: &str) -> Pattern {
+        Pattern {
+            text: text.to_owned(),
+            is_exact: true,
+        }
+    }
+
+    /// The text without the star.
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Whether only one name has the pattern.
+    pub fn is_exact(&self) -> bool {
+        self.is_exact
+    }
+
+    pub fn covers(&self, name: &str) -> bool {
+        match self.is_exact {
+            true => name == self.text,
+            false => name.starts_with(&self.text),
+        }
+    }
+
+    fn covers_all_of(&self, other: &Pattern) -> bool {
+        match self.is_exact {
+            true => self == other,
+            false => other.text.starts_with(&self.text),
+        }
+    }
+
+    /// The names that both patterns cover.
+    pub fn common(&self, other: &Pattern) -> Option<Pattern> {
+        match (self.covers_all_of(other), other.covers_all_of(self)) {
+            (true, _) => Some(other.clone()),
+            (_, true) => Some(self.clone()),
+            _ => None,
+        }
+    }
+}
+
+/// Leaves out each pattern that another one covers. The rest is in the order of the names.
+pub fn disjoint(mut patterns: Vec<Pattern>) -> Vec<Pattern> {
+    // A pattern sorts before all that it covers, and nothing else comes between them.
+    patterns.sort();
+    let mut kept: Vec<Pattern> = Vec::new();
+    for pattern in patterns {
+        if !kept.last().is_some_and(|last| last.covers_all_of(&pattern)) {
+            kept.push(pattern);
+        }
+    }
+    kept
+}

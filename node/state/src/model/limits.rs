@@ -1,0 +1,43 @@
+//! The store-wide limits that apply enforces. They are the same on every member; only tests use smaller ones.
+
+/// The highest feature level whose rules this version knows.
+pub const FEATURE_LEVEL: u32 = 6;
+
+macro_rules! bounds {
+    ($($name:ident: $kind:ty = $most:expr;)*) => {
+        /// The caps that apply itself enforces; the same on every member, but for what its build knows.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub struct Limits {
+            $(pub $name: $kind,)*
+        }
+
+        impl Default for Limits {
+            fn default() -> Limits {
+                Limits { $($name: $most,)* }
+            }
+        }
+    };
+}
+
+bounds! {
+    feature_level_max: u32 = FEATURE_LEVEL;
+    task_rows_max: u64 = limits::TASK_ROWS_MAX;
+    queues_max: usize = limits::QUEUES_MAX;
+    payloads_bytes_max: u64 = limits::PAYLOADS_BYTES_MAX;
+    results_bytes_max: u64 = limits::RESULTS_BYTES_MAX;
+    errors_bytes_max: u64 = limits::ERRORS_BYTES_MAX;
+    details_bytes_max: u64 = limits::ALL_DETAILS_BYTES_MAX;
+    finished_rows_max: u64 = limits::FINISHED_ROWS_MAX;
+    finished_age_ms_max: u64 = limits::FINISHED_AGE_MS_MAX;
+    finished_age_ms_min: u64 = limits::FINISHED_AGE_MS_MIN;
+    discarded_age_ms_max: u64 = limits::DISCARDED_AGE_MS_MAX;
+    tick_items_max: usize = limits::TICK_ITEMS_MAX;
+    namespaces_max: usize = limits::NAMESPACES_MAX;
+    records_max: u64 = limits::RECORDS_MAX;
+    records_bytes_max: u64 = limits::RECORDS_BYTES_MAX;
+    tombstones_max: usize = limits::MARKS_MAX;
+    tombstone_bytes_max: u64 = limits::MARKS_BYTES_MAX;
+    writes_bytes_max: u64 = limits::WRITES_BYTES_MAX;
+    schedules_max: usize = limits::SCHEDULES_MAX;
+    schedules_bytes_max: u64 = limits::SCHEDULES_BYTES_MAX;
+}

@@ -1,0 +1,77 @@
+//! The clocks and counters of the whole store, and positions in the log.
+
+use serde::{Deserialize, Serialize};
+
+use super::clocks::{DelayTime, LeaseTime, WallTime};
+use super::id::Token;
+
+/// Where an entry state_now in the log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LogPosition(Token);
+
+impl LogPosition {
+    pub fn new(incarnation: u16, index: u64) -> LogPosition {
+        LogPosition(Token::new(incarnation, index))
+    }
+
+    /// Token of the leases on tasks given by this entry.
+    pub fn token(self) -> Token {
+        self.0
+    }
+
+    /// The least revision of the rows changed here: like a token it grows across a disaster restore.
+    pub fn revision(self) -> u64 {
+        self.0.0
+    }
+}
+
+/// The clocks and counters of the whole store. Persisted as `old/meta.rs` says.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Meta {
+    pub lease_time_ms: LeaseTime,
+    pub wall_time_ms: WallTime,
+    pub feature_level: u32,
+    /// The revision of the last entry applied, with the incarnation in the high bits.
+    pub revision: u64,
+    pub last_seq: u64,
+    /// The highest member number ever given.
+    pub members_reserved_to: u64,
+    /// The last reservations, so that a retried one gets the same numbers.
+    pub reservations: Vec<Reservation>,
+    /// The sum of all steps ahead of the wall time. It never goes back, so a record that has ended does not return.
+    /// Persisted from feature level 2 on.
+    pub delay_time_ms: DelayTime,
+    /// The revision at which the last namespace was compacted. Whoever followed its records has to list them again.
+    /// Persisted from feature level 5 on.
+    pub namespace_removed_at: u64,
+}
+
+impl Default for Meta {
+    fn default() -> Meta {
+        Meta {
+            lease_time_ms: LeaseTime(0),
+            wall_time_ms: WallTime(0),
+            feature_level: 1,
+            revision: 0,
+            last_seq: 0,
+            members_reserved_to: 0,
+            reservations: Vec::new(),
+            delay_time_ms: DelayTime(0),
+            namespace_removed_at: 0,
+        }
+    }
+}
+
+impl Meta {
+    /// The wall time at which the delay time will be this.
+    pub fn wall_time_at(&self, delay_time_ms: DelayTime) -> WallTime {
+        let ahead = self.wall_time_ms.after(delay_time_ms.0);
+        WallTime(ahead.0.saturating_sub(self.delay_time_ms.0))
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reservation {
+    pub operation_id: String,
+    pub members: Vec<u64>,
+}

@@ -1,0 +1,33 @@
+//! The values and rows that the state consists of. Nothing here knows the state as a whole.
+
+mod access;
+mod clocks;
+mod direction;
+pub mod encoded;
+mod id;
+mod limits;
+mod meta;
+mod numbers;
+mod queue;
+mod queue_settings;
+mod rate_limit;
+mod record;
+mod rejection;
+mod schedule;
+mod task;
+
+pub use self::access::*;
+pub use self::clocks::*;
+pub(crate) use self::direction::*;
+pub use self::encoded::Encoded;
+pub use self::id::*;
+pub use self::limits::*;
+pub use self::meta::*;
+pub use self::numbers::*;
+pub use self::queue::*;
+pub use self::queue_settings::*;
+pub use self::rate_limit::*;
+pub use self::record::*;
+pub use self::rejection::*;
+pub use self::schedule::*;
+pub use self::task::*;

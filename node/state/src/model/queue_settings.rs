@@ -1,0 +1,145 @@
+//! Queue settings: as they are stored, and with their defaults filled in.
+
+use serde::{Deserialize, Serialize};
+use taskstore_api::v1::QueueRules;
+
+use super::encoded::Encoded;
+use super::limits::Limits;
+use super::numbers::{QueueId, Seq};
+use super::rate_limit::{RateLimit, RecentStarts, WindowMode};
+use limits::ATTEMPTS_DEFAULT;
+
+/// The rules of a queue for each of its groups.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct GroupSettings {
+    pub running_max: u64,
+    /// The tasks of a group run one by one, in the order of their creation.
+    pub ordered: bool,
+}
+
+/// Only queues with rules have a row. Persisted as postcard.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct SettingsRow {
+    pub queue: QueueId,
+    pub paused: bool,
+    pub rules: Encoded<QueueRules>,
+    pub starts: RecentStarts,
+}
+
+/// The rules of a queue, with the defaults for those that are not set.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct QueueSettings {
+    pub paused: bool,
+    pub attempts_max: u32,
+    pub crashes_max: Option<u32>,
+    pub back_off: BackOff,
+    pub running_max: u64,
+    pub group_running_max: u64,
+    pub ordered: bool,
+    /// How many tasks of a FIFO group may run at once: one from feature level 6 on. Before that, an earlier task that
+    /// became available started beside the running one.
+    pub fifo_running_max: u64,
+    pub max_length: u64,
+    pub max_bytes: u64,
+    pub rate: Option<RateLimit>,
+    pub keep_ms: u64,
+    /// Finished tasks beyond this number are kept for `keep_ms_least` alone: a caller who got no answer asks again, and
+    /// has to find the result.
+    pub keep_tasks: u64,
+    pub keep_ms_least: u64,
+}
+
+impl QueueSettings {
+    pub fn new(row: &SettingsRow, bounds: &Limits, level: u32) -> QueueSettings {
+        let set = &row.rules.0;
+        let or = |value: u64, default: u64| if value == 0 { default } else { value };
+        let first_ms = or(set.retry_ms_first, BackOff::default().first_ms);
+        let max_ms = or(set.retry_ms_max, BackOff::default().max_ms.max(first_ms));
+        QueueSettings {
+            paused: row.paused,
+            attempts_max: or(set.attempts_max.into(), ATTEMPTS_DEFAULT.into()) as u32,
+            crashes_max: Some(set.crashes_max).filter(|most| *most > 0),
+            back_off: match level {
+                ..5 => BackOff {
+                    first_ms,
+                    max_ms: max_ms.max(first_ms),
+                },
+                5.. => BackOff {
+                    first_ms: first_ms.min(max_ms),
+                    max_ms,
+                },
+            },
+            running_max: or(set.running_max.into(), u64::MAX),
+            group_running_max: or(set.group_running_max.into(), u64::MAX),
+            ordered: set.ordered,
+            fifo_running_max: match set.ordered && level >= 6 {
+                true => 1,
+                false => u64::MAX,
+            },
+            max_length: or(set.max_length, u64::MAX),
+            max_bytes: or(set.max_bytes, u64::MAX),
+            rate: (set.starts_max > 0).then(|| RateLimit {
+                starts_max: set.starts_max.into(),
+                per_ms: or(set.starts_per_ms, 1_000),
+                counts: match level {
+                    ..5 => WindowMode::Shares,
+                    5.. => WindowMode::Starts,
+                },
+            }),
+            keep_ms: or(set.keep_ms, bounds.finished_age_ms_max),
+            keep_tasks: or(set.keep_tasks, u64::MAX),
+            keep_ms_least: bounds.finished_age_ms_min,
+        }
+    }
+
+    /// Whether the end of a running task may let another one start.
+    pub fn limits_concurrency(&self) -> bool {
+        self.running_max < u64::MAX || self.group_running_max < u64::MAX || self.ordered
+    }
+
+    pub fn group_settings(&self) -> GroupSettings {
+        GroupSettings {
+            running_max: match self.ordered {
+                true => self.fifo_running_max,
+                false => self.group_running_max,
+            },
+            ordered: self.ordered,
+        }
+    }
+}
+
+impl Default for QueueSettings {
+    fn default() -> QueueSettings {
+        QueueSettings::new(&SettingsRow::default(), &Limits::default(), 0)
+    }
+}
+
+/// The waits between the attempts of a task.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct BackOff {
+    pub first_ms: u64,
+    pub max_ms: u64,
+}
+
+impl Default for BackOff {
+    fn default() -> BackOff {
+        BackOff {
+            first_ms: 1_000,
+            max_ms: 3_600_000,
+        }
+    }
+}
+
+impl BackOff {
+    /// The first wait, doubled with every failure up to the longest, and up to a tenth more that differs by task, so
+    /// that tasks which failed together do not come back together.
+    pub fn wait_ms(self, failures: u32, seq: Seq) -> u64 {
+        let doublings = failures.saturating_sub(1).min(32);
+        let wait_ms = self
+            .first_ms
+            .saturating_mul(1 << doublings)
+            .min(self.max_ms);
+        let mixed = (seq.0 ^ (u64::from(failures) << 48)).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
+        wait_ms + mixed % (wait_ms / 10 + 1)
+    }
+}

@@ -1,0 +1,31 @@
+//! The error history of a task. Only tasks that have failed have such a row.
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::clocks::WallTime;
+use crate::model::numbers::Seq;
+use limits::ERROR_BYTES_BESIDE;
+
+/// Persisted as postcard: fields are only ever appended.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ErrorsRow {
+    pub seq: Seq,
+    /// Oldest first.
+    pub errors: Box<[AttemptError]>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AttemptError {
+    pub failed_ms: WallTime,
+    /// Empty as long as the row of the task has the text.
+    pub text: Box<str>,
+}
+
+impl ErrorsRow {
+    /// The memory that the row takes, about.
+    pub fn bytes(&self) -> u64 {
+        let errors = self.errors.iter();
+        let bytes = errors.map(|error| error.text.len() as u64 + ERROR_BYTES_BESIDE);
+        bytes.sum()
+    }
+}

@@ -1,0 +1,24 @@
+//! A task: as it is submitted, as it is stored, and as it is returned.
+
+pub mod carried;
+mod details;
+mod errors;
+pub mod failure;
+mod links;
+mod new_task;
+mod payload;
+mod phase;
+mod row;
+mod state;
+mod view;
+
+pub use self::carried::Carried;
+pub use self::details::*;
+pub use self::errors::*;
+pub use self::links::*;
+pub use self::new_task::*;
+pub use self::payload::*;
+pub use self::phase::*;
+pub use self::row::*;
+pub use self::state::*;
+pub use self::view::*;

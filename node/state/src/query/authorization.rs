@@ -1,0 +1,116 @@
+//! Authorization checks that need the state: the queue of a task or schedule that is named by its id, and what a list
+//! may contain. A task that the caller may not read is reported as not found.
+
+use crate::model::{
+    Caller, Denial, KeyRange, Name, Pattern, Permission, Rejection, ResourceKind, Scope, TaskId,
+    queue_of_schedule,
+};
+use crate::store::State;
+
+impl State {
+    /// Checks a right on the queue of a task. A task that is not there is left to the operation.
+    pub fn check_task(
+        &self,
+        caller: Option<&Caller>,
+        right: Permission,
+        namespace: &Name,
+        id: &TaskId,
+    ) -> Result<(), Rejection> {
+        let row = caller.and_then(|_| self.task(namespace, id));
+        let queue = row.and_then(|row| Some(self.queue_names(row.queue)?.1));
+        let absent = || Rejection::TaskNotFound { id: id.clone() };
+        self.check_queue(caller, right, namespace, queue, absent)
+    }
+
+    /// Whoever may not even read the queue gets the same answer as for something that is not there.
+    fn check_queue(
+        &self,
+        caller: Option<&Caller>,
+        right: Permission,
+        namespace: &Name,
+        queue: Option<Name>,
+        absent: impl Fn() -> Rejection,
+    ) -> Result<(), Rejection> {
+        let (Some(caller), Some(queue)) = (caller, queue) else {
+            return Ok(());
+        };
+        let scope = Scope::Queue(namespace.clone(), queue);
+        let denied = self.check_permission(caller, right, scope.clone());
+        denied.map_err(
+            |denial| match self.check_permission(caller, Permission::Read, scope) {
+                Ok(()) => Rejection::NotAllowed(denial),
+                Err(_) => absent(),
+            },
+        )
+    }
+
+    /// A child holds up its parent, so it needs the same right on the queue of both.
+    pub(crate) fn check_parent(
+        &self,
+        caller: Option<&Caller>,
+        namespace: &Name,
+        parent: Option<&TaskId>,
+    ) -> Result<(), Rejection> {
+        parent.map_or(Ok(()), |parent| {
+            self.check_task(caller, Permission::Create, namespace, parent)
+        })
+    }
+
+    pub fn check_schedule_of(
+        &self,
+        caller: Option<&Caller>,
+        right: Permission,
+        namespace: &Name,
+        name: &Name,
+    ) -> Result<(), Rejection> {
+        let row = caller.and_then(|_| self.schedule(namespace, name));
+        let queue = row.and_then(|row| queue_of_schedule(&row.definition));
+        let absent = || Rejection::ScheduleNotFound { name: name.clone() };
+        self.check_queue(caller, right, namespace, queue, absent)
+    }
+
+    /// The patterns of names with this prefix that a caller may read. A store without rules shows all of them. A list looks
+    /// at no other names, so that neither a page nor the token of the next one has a name that is hidden from the caller.
+    pub(crate) fn readable(
+        &self,
+        caller: Option<&Caller>,
+        namespace: &Name,
+        of: ResourceKind,
+        prefix: &str,
+    ) -> Vec<Pattern> {
+        match self.access().zip(caller) {
+            Some((row, caller)) => {
+                row.access
+                    .common(caller, Permission::Read, namespace, of, prefix)
+            }
+            None => vec![Pattern::prefix(prefix)],
+        }
+    }
+
+    /// The ranges of keys with this prefix that a caller may list and watch.
+    pub(crate) fn listable_keys(
+        &self,
+        caller: Option<&Caller>,
+        namespace: &Name,
+        prefix: &str,
+    ) -> Vec<KeyRange> {
+        match self.access().zip(caller) {
+            Some((row, caller)) => row.access.listable_keys(caller, namespace, prefix),
+            None => vec![KeyRange::prefix(prefix)],
+        }
+    }
+
+    /// Like `listable_keys`, but fails if no rule lets the caller read under this prefix.
+    pub fn readable_keys(
+        &self,
+        caller: Option<&Caller>,
+        namespace: &Name,
+        prefix: &str,
+    ) -> Result<Vec<KeyRange>, Box<Denial>> {
+        if let Some(caller) = caller {
+            let scope = Scope::Records(namespace.clone(), prefix.to_owned());
+            self.check_permission(caller, Permission::Read, scope)?;
+        }
+        Ok(self.listable_keys(caller, namespace, prefix))
+    }
+}

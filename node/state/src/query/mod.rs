@@ -1,0 +1,14 @@
+//! Reads: get, list, watch and statistics. Nothing here changes the state.
+
+mod authorization;
+mod queues;
+mod records;
+mod schedules;
+mod selection;
+mod task_view;
+mod tasks;
+
+pub use self::queues::*;
+pub use self::records::*;
+pub use self::selection::*;
+pub use self::tasks::*;

@@ -1,0 +1,222 @@
+//! Lists queues with their counters, and finds those that a person should look at.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use taskstore_api::v1;
+
+use crate::model::{Caller, Name, NamespaceId, Permission, QueueId, ResourceKind, TaskState};
+use crate::store::State;
+use limits::{LIST_SCAN_ROWS_MAX, PAGE_SIZE_MAX};
+
+/// Queues that one step of a survey looks at.
+const STEP_QUEUES: usize = 2_000;
+
+/// Which queues a list has.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QueueFilter {
+    /// `None` means every namespace.
+    pub namespace: Option<Name>,
+    /// The beginning of the queues' names.
+    pub prefix: String,
+}
+
+/// Where a page begins. Neither text needs to be a name.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QueueCursor {
+    pub namespace: String,
+    pub queue: String,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct QueuePage {
+    pub queues: Vec<v1::ListedQueue>,
+    /// Where the next page begins. `None` at the end. A page may be short, even empty, before the end.
+    pub next: Option<QueueCursor>,
+}
+
+/// Sums over all queues. It is made in steps, because nothing is applied while a step reads the state.
+#[derive(Debug, Default)]
+pub struct Survey {
+    /// The number of tasks by state, in the order of the states.
+    pub tasks: [u64; TaskState::COUNT],
+    pub oldest_available_ms: u64,
+    ranks: Vec<QueueRank>,
+    looked_at: usize,
+}
+
+impl Survey {
+    pub fn queues(&self) -> u64 {
+        self.ranks.len() as u64
+    }
+
+    /// Chooses the queues that a person should look at, if there are more than `max`: those with the most
+    /// unfinished tasks, and those whose oldest available task has waited longest, half of each.
+    pub fn choose(&mut self, max: usize) -> BTreeSet<QueueId> {
+        if self.ranks.len() <= max {
+            return self.ranks.iter().map(|rank| rank.id).collect();
+        }
+        let mut chosen = self.highest(max / 2, |rank| rank.unfinished);
+        chosen.extend(self.highest(max / 2, |rank| rank.oldest_available_ms));
+        chosen
+    }
+
+    /// Returns the first queues by a number. Among equals the oldest queues come first, so that idle ones do not
+    /// take turns.
+    fn highest(&mut self, count: usize, by: impl Fn(&QueueRank) -> u64) -> BTreeSet<QueueId> {
+        let order = |rank: &QueueRank| (Reverse(by(rank)), rank.id);
+        self.ranks.select_nth_unstable_by_key(count, order);
+        self.ranks[..count].iter().map(|rank| rank.id).collect()
+    }
+}
+
+#[derive(Debug)]
+struct QueueRank {
+    id: QueueId,
+    unfinished: u64,
+    oldest_available_ms: u64,
+}
+
+impl State {
+    /// Returns queues in the order of their namespaces' and their own names, as far as a caller may read them. `now_ms`
+    /// turns the oldest available task into an age.
+    pub fn list_queues(
+        &self,
+        caller: Option<&Caller>,
+        filter: &QueueFilter,
+        from: &QueueCursor,
+        size: usize,
+        now_ms: u64,
+    ) -> QueuePage {
+        let size = size.clamp(1, PAGE_SIZE_MAX);
+        let only = filter.namespace.as_ref();
+        let first = only.map_or("", Name::as_str).max(&from.namespace);
+        let namespaces = self.namespaces_for(caller, first);
+        let namespaces = namespaces.take_while(|(name, _)| only.is_none_or(|only| only == *name));
+        let mut queues = Vec::new();
+        for (looked_at, (namespace, id)) in namespaces.enumerate() {
+            let place = |queue: &str| QueueCursor {
+                namespace: namespace.as_str().to_owned(),
+                queue: queue.to_owned(),
+            };
+            if looked_at == LIST_SCAN_ROWS_MAX {
+                let next = Some(place(""));
+                return QueuePage { queues, next };
+            }
+            let first = match namespace.as_str() == from.namespace {
+                true => &*from.queue,
+                false => "",
+            };
+            for pattern in self.readable(caller, namespace, ResourceKind::Queues, &filter.prefix) {
+                let of_namespace = self.index.queues_from(id, first.max(pattern.text()));
+                let covered = |(name, _): &(&Name, QueueId)| pattern.covers(name.as_str());
+                for (queue, id) in of_namespace.take_while(covered) {
+                    if queues.len() == size {
+                        let next = Some(place(queue.as_str()));
+                        return QueuePage { queues, next };
+                    }
+                    queues.extend(self.listed_queue(id, now_ms));
+                }
+            }
+        }
+        QueuePage { queues, next: None }
+    }
+
+    /// The namespaces in which a caller may read something, from a place in the order of names on.
+    fn namespaces_for<'a>(
+        &'a self,
+        caller: Option<&'a Caller>,
+        first: &'a str,
+    ) -> Box<dyn Iterator<Item = (&'a Name, NamespaceId)> + 'a> {
+        let Some((row, caller)) = self.access().zip(caller) else {
+            return Box::new(self.index.namespaces_from(first));
+        };
+        let rules = row.access.granting(caller, Permission::Read);
+        let named = rules.flat_map(|rule| &rule.namespaces);
+        let named: BTreeSet<&Name> = named.filter(|name| name.as_str() >= first).collect();
+        let known = named
+            .into_iter()
+            .filter_map(|name| Some((name, self.index.namespace(name)?)));
+        Box::new(known)
+    }
+
+    /// Takes the next step of a survey. Returns whether more steps follow.
+    pub fn survey(&self, survey: &mut Survey, now_ms: u64) -> bool {
+        let from = survey.looked_at;
+        // Queues can have gone since the last step.
+        let queues = self.index.queues.get(from..).unwrap_or_default();
+        survey.looked_at += STEP_QUEUES;
+        for (at, queue) in queues.iter().take(STEP_QUEUES).enumerate() {
+            if queue.is_none() {
+                continue;
+            }
+            let oldest_available_ms = queue.oldest_available_ms(&self.tables.tasks, now_ms);
+            survey.ranks.push(QueueRank {
+                id: QueueId((from + at) as u32),
+                unfinished: queue.unfinished(),
+                oldest_available_ms,
+            });
+            survey.oldest_available_ms = survey.oldest_available_ms.max(oldest_available_ms);
+            let counts = survey.tasks.iter_mut().zip(queue.counts);
+            counts.for_each(|(sum, count)| *sum += count);
+        }
+        queues.len() > STEP_QUEUES
+    }
+
+    /// Returns a queue with its rules. One that never had tasks or rules is empty. `now_ms` turns the oldest available
+    /// task into an age.
+    pub fn queue(&self, namespace: &Name, queue: &Name, now_ms: u64) -> v1::Queue {
+        let id = self.queue_id(namespace, queue);
+        let rules = id.and_then(|id| self.tables.rules.get(&id));
+        let stats = id.and_then(|id| self.stats(id, now_ms));
+        v1::Queue {
+            namespace: namespace.to_string(),
+            queue: queue.to_string(),
+            paused: rules.is_some_and(|row| row.paused),
+            rules: Some(rules.map_or_else(v1::QueueRules::default, |row| row.rules.0)),
+            stats: Some(stats.unwrap_or_default()),
+        }
+    }
+
+    /// Returns a queue as lists and metrics have it. The service adds its last minutes.
+    pub fn listed_queue(&self, id: QueueId, now_ms: u64) -> Option<v1::ListedQueue> {
+        let (namespace, queue) = self.queue_names(id)?;
+        let row = self.tables.rules.get(&id);
+        let settings = row.map_or_else(v1::QueueRules::default, |row| row.rules.0);
+        Some(v1::ListedQueue {
+            namespace: namespace.to_string(),
+            queue: queue.to_string(),
+            stats: self.stats(id, now_ms),
+            recent: Vec::new(),
+            paused: row.is_some_and(|row| row.paused),
+            has_rules: settings != v1::QueueRules::default(),
+            max_length: settings.max_length,
+            max_bytes: settings.max_bytes,
+        })
+    }
+
+    pub(crate) fn stats(&self, id: QueueId, now_ms: u64) -> Option<v1::QueueStatsResponse> {
+        let totals = self.tables.queues.get(&id)?.totals;
+        let queue = &self.index.queues[id];
+        let count = |state: TaskState| queue.counts[state as usize];
+        Some(v1::QueueStatsResponse {
+            scheduled: count(TaskState::Scheduled),
+            available: count(TaskState::Available),
+            running: count(TaskState::Running),
+            retryable: count(TaskState::Retryable),
+            completed: count(TaskState::Completed),
+            discarded: count(TaskState::Discarded),
+            cancelled: count(TaskState::Cancelled),
+            pending: count(TaskState::Pending),
+            created_total: totals.created,
+            completed_total: totals.completed,
+            failed_total: totals.failed,
+            abandoned_total: totals.abandoned,
+            discarded_total: totals.discarded,
+            payload_bytes: queue.payload_bytes,
+            unfinished_bytes: queue.unfinished_bytes,
+            oldest_available_ms: queue.oldest_available_ms(&self.tables.tasks, now_ms),
+        })
+    }
+}

@@ -1,0 +1,131 @@
+//! Which tasks of a queue a list or an action is about.
+//!
+//! A selection is written as one list of criteria, each with a tag. Up to feature level 4 all criteria are states, whose
+//! tags are their numbers. So a new criterion needs a tag and a level here, and no new request or command.
+
+use std::fmt;
+
+use serde::de::{self, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::model::{TaskRow, TaskState};
+use crate::store::State;
+
+/// The tag of a label. The tags below are kept for states.
+const LABEL: u32 = 64;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Vec<Criterion>", into = "Vec<Criterion>")]
+pub struct Selection {
+    /// A task is in one of these states. Empty means every state.
+    pub states: Vec<TaskState>,
+    /// A task has all these labels.
+    pub labels: Vec<String>,
+}
+
+impl Selection {
+    pub fn of_states(states: impl Into<Vec<TaskState>>) -> Selection {
+        Selection {
+            states: states.into(),
+            ..Selection::default()
+        }
+    }
+
+    /// Returns the feature level from which every member can read this selection.
+    pub fn level(&self) -> u32 {
+        let levels = Vec::from(self.clone()).into_iter().map(|one| match one {
+            Criterion::Label(_) => 5,
+            Criterion::State(TaskState::Pending) => 3,
+            Criterion::State(TaskState::Cancelled) => 2,
+            Criterion::State(_) => 1,
+        });
+        levels.max().unwrap_or(1)
+    }
+
+    pub(crate) fn takes(&self, row: &TaskRow, state: &State) -> bool {
+        (self.states.is_empty() || self.states.contains(&row.state()))
+            && state.has_labels(row.seq, &self.labels)
+    }
+}
+
+enum Criterion {
+    State(TaskState),
+    Label(String),
+}
+
+impl From<Selection> for Vec<Criterion> {
+    fn from(Selection { states, labels }: Selection) -> Vec<Criterion> {
+        let labels = labels.into_iter().map(Criterion::Label);
+        let states = states.into_iter().map(Criterion::State);
+        states.chain(labels).collect()
+    }
+}
+
+impl From<Vec<Criterion>> for Selection {
+    fn from(criteria: Vec<Criterion>) -> Selection {
+        let mut selection = Selection::default();
+        for criterion in criteria {
+            match criterion {
+                Criterion::State(state) => selection.states.push(state),
+                Criterion::Label(label) => selection.labels.push(label),
+            }
+        }
+        selection
+    }
+}
+
+impl Serialize for Criterion {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Criterion::State(state) => (*state as u32,).serialize(serializer),
+            Criterion::Label(label) => (LABEL, label).serialize(serializer),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Criterion {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Criterion, D::Error> {
+        deserializer.deserialize_tuple(2, Tagged)
+    }
+}
+
+/// Reads a tag, and the value behind it if that tag has one.
+struct Tagged;
+
+impl<'de> Visitor<'de> for Tagged {
+    type Value = Criterion;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a criterion for tasks")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut parts: A) -> Result<Criterion, A::Error> {
+        let criterion = match parts.next_element()? {
+            Some(LABEL) => parts.next_element()?.map(Criterion::Label),
+            tag => tag.and_then(|tag| Some(Criterion::State(*TaskState::ALL.get(tag as usize)?))),
+        };
+        criterion.ok_or_else(|| de::Error::custom("an unknown criterion for tasks"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn states_keep_the_bytes_of_a_plain_list_and_labels_follow_them() {
+        let states = Selection::of_states(TaskState::ALL);
+        let plain = postcard::to_stdvec(&states.states).unwrap();
+        assert_eq!(postcard::to_stdvec(&states).unwrap(), plain);
+        assert_eq!(postcard::from_bytes(&plain), Ok(states));
+        let labelled = Selection {
+            states: vec![TaskState::Running],
+            labels: vec!["a".into()],
+        };
+        let bytes = [2, 2, 64, 1, b'a'];
+        assert_eq!(postcard::to_stdvec(&labelled).unwrap(), bytes);
+        assert_eq!(labelled.level(), 5);
+        assert_eq!(postcard::from_bytes(&bytes), Ok(labelled));
+        assert!(postcard::from_bytes::<Selection>(&[1, 65]).is_err());
+    }
+}

@@ -1,0 +1,86 @@
+//! Expiration: a task that no worker has claimed by its `start_by_ms` is discarded.
+//!
+//! From feature level 6 on, that happens as soon as the time has passed, so an expired task counts against no limit.
+//! An entry expires at most `tick_items_max` tasks. Claims and unique keys skip the rest, and at level 5 only a claim
+//! that reaches an expired task discards it.
+
+use super::state::State;
+use crate::model::{DetailsRow, Seq, TaskRow, WallTime, failure};
+
+impl TaskRow {
+    pub(crate) fn can_expire(&self) -> bool {
+        self.history().token == 0 && self.finished_ms().is_none()
+    }
+}
+
+impl State {
+    pub(crate) fn expire_tasks(&mut self, budget: &mut usize) {
+        while *budget > 0
+            && let Some((at, seq)) = self.next_expiration()
+            && at <= self.now().wall_time_ms
+        {
+            self.expire(seq);
+            *budget -= 1;
+        }
+    }
+
+    /// The task that expires next, and the first millisecond at which it has expired.
+    pub(crate) fn next_expiration(&self) -> Option<(WallTime, Seq)> {
+        let (start_by, seq) = self.index.expirations.first()?;
+        (self.feature_level() >= 6).then_some((start_by.after(1), *seq))
+    }
+
+    pub(crate) fn is_expired(&self, row: &TaskRow) -> bool {
+        let has_passed = |start_by| start_by < self.now().wall_time_ms;
+        row.history().token == 0 && self.start_by(row.seq).is_some_and(has_passed)
+    }
+
+    pub(crate) fn expire(&mut self, seq: Seq) {
+        let now = self.now();
+        let Some((queue, earlier_error)) = self.update(seq, |row| {
+            let history = row.history_mut();
+            history.phase = now.discarded();
+            let earlier_error = history.error.replace(failure::EXPIRED.into());
+            (row.queue, earlier_error.filter(|_| now.level >= 6))
+        }) else {
+            return;
+        };
+        self.record_outcome(seq, earlier_error, Some(now.wall_time_ms));
+        // A waiting claim may have been sent for this task, and has to look again.
+        self.index.ready_queues.insert(queue);
+    }
+
+    /// Lets a finished task run again although its `start_by_ms` has passed. From feature level 6 on.
+    pub(crate) fn clear_past_expiration(&mut self, seq: Seq) {
+        let row = self.tables.tasks.get(seq);
+        if self.feature_level() >= 6
+            && row.is_some_and(|row| self.is_expired(row))
+            && let Some(details) = self.details(seq)
+        {
+            let mut row = DetailsRow::clone(details);
+            row.details.start_by_ms = WallTime::NONE;
+            self.set_details(row);
+        }
+    }
+
+    /// Keeps the task in the index of expirations for as long as it exists and can expire.
+    pub(crate) fn index_expiration(&mut self, seq: Seq) {
+        let Some(start_by) = self.start_by(seq) else {
+            return;
+        };
+        match self
+            .tables
+            .tasks
+            .get(seq)
+            .is_some_and(|row| row.can_expire())
+        {
+            true => self.index.expirations.insert((start_by, seq)),
+            false => self.index.expirations.remove(&(start_by, seq)),
+        };
+    }
+
+    fn start_by(&self, seq: Seq) -> Option<WallTime> {
+        let start_by = self.details(seq)?.details.start_by_ms;
+        (start_by != WallTime::NONE).then_some(start_by)
+    }
+}

@@ -1,0 +1,251 @@
+//! Maintains groups and dependencies as tasks are created, finished and deleted.
+
+use std::sync::Arc;
+
+use super::state::State;
+use crate::model::{
+    Direction, Links, LinksRow, ParentRow, Phase, QueueId, Rejection, Seq, TaskId, TaskRow,
+    TaskState, Turn, TurnRow,
+};
+
+/// The other effects of the write that creates a task.
+#[derive(Default)]
+pub struct OtherEffects<'a> {
+    /// Tasks whose leases are used together with this create. They count as running, even if the lease has run out:
+    /// a task that is replaced loses its payload, and could not go on.
+    pub held: Vec<&'a TaskId>,
+    /// Tasks that are finished together with this create: they keep no unique key.
+    pub finished: Vec<&'a TaskId>,
+    /// Tasks that are created before this one.
+    pub created: Vec<&'a TaskId>,
+}
+
+/// Refuses a parent whose worker may have begun.
+pub(crate) fn check_may_wait(revision: u64, parent: &TaskRow) -> Result<(), Rejection> {
+    // A task that this very command has created has not been seen by a worker.
+    let is_new = parent.revision == revision && parent.history().token == 0;
+    let may_wait = match parent.state() {
+        TaskState::Pending => true,
+        TaskState::Available | TaskState::Scheduled => is_new,
+        _ => false,
+    };
+    let id = &parent.id;
+    match may_wait {
+        true => Ok(()),
+        false => Err(Rejection::ParentStarted { id: id.clone() }),
+    }
+}
+
+impl State {
+    /// Gives a new task its links, if it has any.
+    pub(crate) fn link(&mut self, seq: Seq, links: Links) {
+        if links == Links::default() {
+            return;
+        }
+        let row = self.tables.tasks.get(seq);
+        let namespace = row.map(|row| self.index.queues[row.queue].namespace);
+        let parent = namespace.zip(links.parent).and_then(|(namespace, id)| {
+            let row = self.index.task(&self.tables.tasks, namespace, &id)?;
+            Some(row.seq)
+        });
+        self.set_links(LinksRow {
+            seq,
+            group: Some(links.group).filter(|group| !group.is_empty()),
+            parent,
+            has_counted: false,
+        });
+        self.update_links(seq, None);
+        if let Some(parent) = parent {
+            self.add_child(parent, false);
+        }
+    }
+
+    pub(crate) fn has_links<'a>(
+        &self,
+        row: &TaskRow,
+        links: &Links,
+        find: impl Fn(&TaskId) -> Option<&'a TaskRow>,
+    ) -> bool {
+        let found = self.tables.links.get(&row.seq);
+        let group = found.and_then(|found| found.group.as_deref());
+        let parent = found.and_then(|found| found.parent);
+        let is_same_parent = match (&links.parent, parent) {
+            // The parent may have been deleted since.
+            (Some(id), Some(seq)) => find(id).is_none_or(|parent| parent.seq == seq),
+            (None, None) => true,
+            _ => false,
+        };
+        group.unwrap_or_default() == &*links.group && is_same_parent
+    }
+
+    pub(crate) fn group(&self, seq: Seq) -> Option<&Arc<str>> {
+        self.tables.links.get(&seq)?.group.as_ref()
+    }
+
+    /// Gives a task that is there already its links.
+    pub(crate) fn set_links(&mut self, mut row: LinksRow) {
+        let seq = row.seq;
+        let before = self.group(seq).cloned();
+        if let Some(task) = self.tables.tasks.get(seq) {
+            let groups = &self.index.queues[task.queue].groups;
+            let known = row.group.as_ref().and_then(|name| groups.name(name));
+            row.group = known.cloned().or(row.group);
+            self.index.track(Direction::Remove, task, before.as_ref());
+            self.index.track(Direction::Add, task, row.group.as_ref());
+        }
+        self.tables.links.set(row, &mut self.scratch);
+        self.retain_result(seq);
+    }
+
+    /// Keeps the turn of the task's group, and tells the task that waits for this one of its end. `end` is the state in
+    /// which the task has just ended.
+    pub(crate) fn update_links(&mut self, seq: Seq, end: Option<TaskState>) {
+        let Some(links) = self.tables.links.get(&seq).cloned() else {
+            return;
+        };
+        if let (Some(group), Some(task)) = (&links.group, self.tables.tasks.get(seq)) {
+            self.keep_turn(task.queue, group);
+        }
+        if let (Some(end), Some(parent), false) = (end, links.parent, links.has_counted) {
+            self.set_links(LinksRow {
+                has_counted: true,
+                ..LinksRow::clone(&links)
+            });
+            self.end_child(parent, end != TaskState::Completed);
+        }
+    }
+
+    /// The task has just gone.
+    pub(crate) fn delete_links(&mut self, task: &TaskRow) {
+        let scratch = &mut self.scratch;
+        if self.tables.parents.take(&task.seq, scratch).is_some() {
+            self.update_results_of(task.seq);
+        }
+        let Some(links) = self.tables.links.take(&task.seq, &mut self.scratch) else {
+            return;
+        };
+        if let Some(parent) = links.parent {
+            self.index.results.remove(&(parent, task.seq));
+        }
+        if let Some(group) = &links.group {
+            self.keep_turn(task.queue, group);
+        }
+        if let (Some(parent), false) = (links.parent, links.has_counted) {
+            self.end_child(parent, true);
+        }
+    }
+
+    /// A group has a turn for as long as it has an unfinished task.
+    fn keep_turn(&mut self, queue: QueueId, group: &Arc<str>) {
+        let groups = &self.index.queues[queue].groups;
+        let is_there = groups.get(group).is_some_and(|group| group.unfinished > 0);
+        let key = (queue, group.clone());
+        match (is_there, self.tables.turns.contains_key(&key)) {
+            (true, false) => self.set_turn(TurnRow {
+                queue,
+                group: group.clone(),
+                turn: Turn {
+                    revision: self.revision(),
+                    place: 0,
+                },
+            }),
+            (false, true) => {
+                self.tables.turns.take(&key, &mut self.scratch);
+                self.index.queues[queue].groups.forget(group);
+            }
+            _ => {}
+        }
+    }
+
+    pub(crate) fn set_turn(&mut self, row: TurnRow) {
+        let index = &mut self.index.queues[row.queue];
+        let rule = index.rules.group_settings();
+        index.groups.set_turn(&row.group, row.turn, rule);
+        self.tables.turns.set(row, &mut self.scratch);
+    }
+
+    /// From feature level 4 on, a child that is run again counts again. Its parent waits for it, unless that has started.
+    pub(crate) fn recount_child(&mut self, seq: Seq) {
+        let Some(links) = self.tables.links.get(&seq).cloned() else {
+            return;
+        };
+        let counts_again = links.has_counted && self.feature_level() >= 4;
+        let Some(parent) = links.parent.filter(|_| counts_again) else {
+            return;
+        };
+        if self.tables.tasks.get(parent).is_some() {
+            self.set_links(LinksRow {
+                has_counted: false,
+                ..LinksRow::clone(&links)
+            });
+            self.add_child(parent, true);
+        }
+    }
+
+    /// `had_failed`: the child has counted as a failed one.
+    fn add_child(&mut self, parent: Seq, had_failed: bool) {
+        let row = self.tables.parents.get(&parent).map(|row| **row);
+        let row = row.unwrap_or(ParentRow {
+            seq: parent,
+            children: 0,
+            failed: 0,
+        });
+        self.set_parent(ParentRow {
+            children: row.children + 1,
+            failed: row.failed.saturating_sub(u32::from(had_failed)),
+            ..row
+        });
+        // The create of the child may have replaced its parent, which then has no payload left to run with.
+        let task = self.tables.tasks.get(parent);
+        if row.children == 0 && task.is_some_and(can_begin_to_wait) {
+            self.update(parent, |row| row.enter(Phase::Pending));
+        }
+    }
+
+    fn end_child(&mut self, parent: Seq, has_failed: bool) {
+        let Some(row) = self.tables.parents.get(&parent).map(|row| **row) else {
+            return;
+        };
+        let row = ParentRow {
+            children: row.children - 1,
+            failed: row.failed + u32::from(has_failed),
+            ..row
+        };
+        self.set_parent(row);
+        if row.children == 0 && self.tables.tasks.get(parent).is_some_and(is_pending) {
+            let now = self.now();
+            self.update(parent, |row| {
+                row.enter(match row.not_before_ms > now.wall_time_ms {
+                    true => Phase::Scheduled,
+                    false => now.available(),
+                });
+            });
+        }
+    }
+
+    /// From feature level 5 on, a child that was given up and completed after all has not failed.
+    pub(crate) fn uncount_failed_child(&mut self, seq: Seq) {
+        let links = self.tables.links.get(&seq);
+        let parent = links.and_then(|links| self.tables.parents.get(&links.parent?));
+        if let Some(parent) = parent.filter(|_| self.feature_level() >= 5) {
+            self.set_parent(ParentRow {
+                failed: parent.failed.saturating_sub(1),
+                ..**parent
+            });
+        }
+    }
+
+    pub(crate) fn set_parent(&mut self, row: ParentRow) {
+        self.tables.parents.set(row, &mut self.scratch);
+    }
+}
+
+fn is_pending(row: &Arc<TaskRow>) -> bool {
+    row.state() == TaskState::Pending
+}
+
+fn can_begin_to_wait(row: &Arc<TaskRow>) -> bool {
+    let history = row.history();
+    matches!(row.state(), TaskState::Available | TaskState::Scheduled)
+        && history.failures + history.abandonments == 0
+}

@@ -1,0 +1,220 @@
+//! Builds a state from the rows of a snapshot. Rows that cannot belong together are refused: a snapshot
+//! is trusted only as a whole.
+
+use std::sync::Arc;
+
+use super::state::State;
+use crate::format::{InvalidSnapshot, Row};
+use crate::index::IdAllocator;
+use crate::model::{
+    AccessRow, Limits, Meta, Name, NamespaceId, QueueId, QueueRow, RecordRow, SettingsRow, TaskRow,
+    WriteRow,
+};
+use crate::queue::intern_texts;
+
+/// Takes rows in the order of `Tables::rows`.
+pub struct Loader {
+    state: State,
+}
+
+impl Loader {
+    pub fn new(meta: Meta, bounds: Limits) -> Loader {
+        let mut state = State::with_bounds(bounds);
+        state.tables.meta = meta;
+        Loader { state }
+    }
+
+    pub fn row(&mut self, row: Row<'_>) -> Result<(), InvalidSnapshot> {
+        let state = &mut self.state;
+        let tables = &state.tables;
+        let has_task = |seq| tables.tasks.get(seq).is_some();
+        match row {
+            Row::Namespace(id, name) => return self.namespace(id, name),
+            Row::Queue(row) => return self.queue(row.into_owned()),
+            Row::Task(row) => return self.task(row.into_owned()),
+            Row::Record(row) => return self.record(row.into_owned()),
+            Row::Forgotten(namespace, revision) => return self.compacted(namespace, revision),
+            Row::Write(row) => return self.write(row.into_owned()),
+            Row::Rules(row) => return self.rules(row.into_owned()),
+            Row::Access(row) => return self.access(row.into_owned()),
+            Row::Key(row) => {
+                tables.keys.check_next(&row, has_task(row.seq))?;
+                state.insert_key(row.into_owned());
+            }
+            Row::Tie(row) => {
+                tables.links.check_next(&row, has_task(row.seq))?;
+                state.set_links(row.into_owned());
+            }
+            Row::Turn(row) => {
+                let queue = state.index.queues.get(row.queue.0 as usize);
+                let group = queue.and_then(|queue| queue.groups.get(&row.group));
+                tables.turns.check_next(&row, group.is_some())?;
+                state.set_turn(row.into_owned());
+            }
+            Row::Parent(row) => {
+                tables.parents.check_next(&row, has_task(row.seq))?;
+                state.set_parent(row.into_owned());
+            }
+            Row::Schedule(row) => {
+                let is_known = state.is_known(row.namespace, row.revision);
+                tables.schedules.check_next(&row, is_known)?;
+                state.put_schedule(row.into_owned());
+            }
+            Row::Errors(row) => {
+                tables.errors.check_next(&row, has_task(row.seq))?;
+                let (tables, scratch) = (&mut state.tables, &mut state.scratch);
+                tables.errors.set(row.into_owned(), scratch);
+            }
+            Row::Details(row) => {
+                tables.details.check_next(&row, has_task(row.seq))?;
+                state.insert_details(row.into_owned());
+            }
+        }
+        Ok(())
+    }
+
+    fn namespace(&mut self, id: NamespaceId, name: Name) -> Result<(), InvalidSnapshot> {
+        if !self.is_next(&self.state.index.namespace_numbers, id.0)
+            || self.state.index.namespace(&name).is_some()
+        {
+            return Err(InvalidSnapshot(format!(
+                "namespace {id} {name} is out of order or twice"
+            )));
+        }
+        self.state.index.add_namespace(id, name.clone());
+        self.state.tables.namespaces.insert(id, name);
+        Ok(())
+    }
+
+    fn queue(&mut self, row: QueueRow) -> Result<(), InvalidSnapshot> {
+        let is_next = self.is_next(&self.state.index.queue_numbers, row.id.0);
+        let State { tables, index, .. } = &mut self.state;
+        let known = tables.namespaces.contains_key(&row.namespace);
+        if !is_next || !known || index.queue(row.namespace, &row.name).is_some() {
+            return Err(InvalidSnapshot(format!(
+                "queue {} {} is out of order, twice or without namespace",
+                row.id, row.name
+            )));
+        }
+        index.add_queue(row.id, row.namespace, row.name.clone());
+        tables.queues.insert(row.id, Arc::new(row));
+        Ok(())
+    }
+
+    fn task(&mut self, mut row: TaskRow) -> Result<(), InvalidSnapshot> {
+        let clock_goes_back = self.state.feature_level() >= 2;
+        let State { tables, index, .. } = &mut self.state;
+        let last = tables.tasks.last();
+        let (last, last_ms) = last.map_or_else(Default::default, |row| (row.seq, row.created_ms));
+        let Some(queue) = index.queues.get_mut(row.queue.0 as usize) else {
+            return Err(InvalidSnapshot(format!(
+                "task {} names queue {}, which is not there",
+                row.seq, row.queue
+            )));
+        };
+        row.texts = intern_texts(&mut queue.texts, &row.texts.kind, &row.texts.content_type);
+        let namespace = queue.namespace;
+        if row.seq <= last
+            || row.seq.0 > tables.meta.last_seq
+            || (row.created_ms < last_ms && !clock_goes_back)
+            || index.task(&tables.tasks, namespace, &row.id).is_some()
+        {
+            return Err(InvalidSnapshot(format!(
+                "task {} {} is out of order or twice",
+                row.seq, row.id
+            )));
+        }
+        self.state.insert(row);
+        Ok(())
+    }
+
+    fn record(&mut self, row: RecordRow) -> Result<(), InvalidSnapshot> {
+        if !self.state.is_known(row.namespace, row.revision) || self.state.has_row(&row) {
+            return Err(InvalidSnapshot(format!(
+                "record {} is of no namespace, of a later revision or twice",
+                row.key()
+            )));
+        }
+        self.state.add_row(row);
+        Ok(())
+    }
+
+    fn compacted(&mut self, namespace: NamespaceId, revision: u64) -> Result<(), InvalidSnapshot> {
+        let compacted = &self.state.tables.records.compacted;
+        if !self.state.is_known(namespace, revision) || compacted.contains_key(&namespace) {
+            return Err(InvalidSnapshot(format!(
+                "the tombstones of namespace {namespace} end at a later revision or twice"
+            )));
+        }
+        self.state.set_compacted(namespace, revision);
+        Ok(())
+    }
+
+    fn write(&mut self, row: WriteRow) -> Result<(), InvalidSnapshot> {
+        let before = self.state.tables.records.writes.back();
+        let is_newer = before.is_none_or(|before| before.revision < row.revision);
+        if !is_newer || row.revision > self.state.revision() {
+            return Err(InvalidSnapshot(format!(
+                "write {} is out of order",
+                row.revision
+            )));
+        }
+        self.state.remember(row);
+        Ok(())
+    }
+
+    fn rules(&mut self, row: SettingsRow) -> Result<(), InvalidSnapshot> {
+        let queue = row.queue;
+        let tables = &self.state.tables;
+        if !tables.queues.contains_key(&queue) || tables.rules.contains_key(&queue) {
+            return Err(InvalidSnapshot(format!(
+                "the rules of queue {queue} are there twice or without queue"
+            )));
+        }
+        self.state.set_settings(row);
+        Ok(())
+    }
+
+    fn access(&mut self, row: AccessRow) -> Result<(), InvalidSnapshot> {
+        match self.state.tables.access.replace(Arc::new(row)) {
+            None => Ok(()),
+            Some(_) => Err(InvalidSnapshot(
+                "the rules of access are there twice".into(),
+            )),
+        }
+    }
+
+    /// Whether the number can come after those so far. Up to feature level 4 none is ever free again.
+    fn is_next(&self, numbers: &IdAllocator, number: u32) -> bool {
+        match self.state.feature_level() {
+            ..5 => number == numbers.end(),
+            5.. => number >= numbers.end(),
+        }
+    }
+
+    /// The state, once its hash is the one it was written with.
+    pub fn finish(mut self, hash: u128) -> Result<State, InvalidSnapshot> {
+        let found = self.state.hash();
+        if found != hash {
+            return Err(InvalidSnapshot(format!(
+                "the rows hash to {found:032x} and were written as {hash:032x}"
+            )));
+        }
+        for queue in 0..self.state.index.queues.len() as u32 {
+            self.state.update_overfull(QueueId(queue));
+        }
+        let namespaces: Vec<NamespaceId> = self.state.tables.namespaces.keys().copied().collect();
+        for namespace in namespaces {
+            self.state.index_if_empty(namespace);
+        }
+        Ok(self.state)
+    }
+}
+
+impl State {
+    /// Whether a row can be of this namespace, and have this revision.
+    fn is_known(&self, namespace: NamespaceId, revision: u64) -> bool {
+        let is_known = self.tables.namespaces.contains_key(&namespace);
+        is_known && revision <= self.revision()
+    }
+}

@@ -1,0 +1,24 @@
+//! `State`, and the primitive changes that keep its tables, indexes and hash consistent. Commands are built from these.
+
+mod access;
+mod capacity;
+mod details;
+mod errors;
+mod expiration;
+mod links;
+mod load;
+mod namespaces;
+mod queue_settings;
+mod rate_limit;
+mod recent_writes;
+mod records;
+mod results;
+mod schedules;
+mod state;
+mod tasks;
+mod unique_keys;
+
+pub use self::capacity::*;
+pub use self::links::*;
+pub use self::load::*;
+pub use self::state::*;

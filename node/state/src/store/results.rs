@@ -1,0 +1,54 @@
+//! Results of children stay until their parent has ended, since it may read them. From feature level 5 on.
+
+use super::state::State;
+use crate::model::{Direction, Phase, Seq};
+
+impl State {
+    /// Takes note of a child that is completed, or that was loaded so.
+    pub(crate) fn retain_result(&mut self, seq: Seq) {
+        let parent = self.tables.links.get(&seq).and_then(|links| links.parent);
+        let (Some(parent), Some(row)) = (parent, self.tables.tasks.get(seq)) else {
+            return;
+        };
+        if self.feature_level() < 5 || !matches!(row.history().phase, Phase::Completed(_)) {
+            return;
+        }
+        self.index.results.insert((parent, seq));
+        if self.is_unfinished(parent) {
+            let row = row.clone();
+            self.index.track_retention(Direction::Remove, &row);
+        }
+    }
+
+    /// Keeps or frees the results of the children of a parent that has ended, is run again or has gone.
+    pub(crate) fn update_results_of(&mut self, parent: Seq) {
+        let is_unfinished = self.is_unfinished(parent);
+        let results = &self.index.results;
+        let results = results.range((parent, Seq::MIN)..=(parent, Seq::MAX));
+        let results: Vec<Seq> = results.map(|(_, seq)| *seq).collect();
+        for seq in results {
+            if let Some(row) = self.tables.tasks.get(seq).cloned() {
+                let direction = if is_unfinished {
+                    Direction::Remove
+                } else {
+                    Direction::Add
+                };
+                self.index.track_retention(direction, &row);
+                self.update_overfull(row.queue);
+            }
+        }
+    }
+
+    /// Notes the results of all children, for a store that has just reached level 5.
+    pub(crate) fn retain_all_results(&mut self) {
+        let links: Vec<Seq> = self.tables.links.keys().copied().collect();
+        for seq in links {
+            self.retain_result(seq);
+        }
+    }
+
+    fn is_unfinished(&self, seq: Seq) -> bool {
+        let row = self.tables.tasks.get(seq);
+        row.is_some_and(|row| row.finished_ms().is_none())
+    }
+}

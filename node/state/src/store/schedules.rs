@@ -1,0 +1,58 @@
+//! Stores schedules.
+
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
+
+use super::state::State;
+use crate::model::{DelayTime, Name, NamespaceId, ScheduleRow, WallTime, queue_of_schedule};
+
+impl State {
+    pub(crate) fn has_schedules(&self, namespace: NamespaceId) -> bool {
+        let first = (namespace, Name::unchecked(""));
+        let mut rows = self.tables.schedules.range(first..);
+        rows.next().is_some_and(|((of, _), _)| *of == namespace)
+    }
+
+    pub fn schedule(&self, namespace: &Name, name: &Name) -> Option<&Arc<ScheduleRow>> {
+        let namespace = self.index.namespace(namespace)?;
+        self.tables.schedules.get(&(namespace, name.clone()))
+    }
+
+    /// Gives a schedule its new row.
+    pub(crate) fn put_schedule(&mut self, row: ScheduleRow) {
+        self.take_schedule(row.namespace, &row.name);
+        let index = &mut self.schedule_index;
+        if row.next_ms != WallTime::NONE {
+            index.due.insert(due_entry(&row));
+        }
+        if let Some(queue) = queue_of_schedule(&row.definition) {
+            let names = index.by_queue.entry((row.namespace, queue)).or_default();
+            names.insert(row.name.clone());
+        }
+        self.tables.schedules.set(row, &mut self.scratch);
+    }
+
+    pub(crate) fn take_schedule(
+        &mut self,
+        namespace: NamespaceId,
+        name: &Name,
+    ) -> Option<Arc<ScheduleRow>> {
+        let key = (namespace, name.clone());
+        let row = self.tables.schedules.take(&key, &mut self.scratch)?;
+        let index = &mut self.schedule_index;
+        index.due.remove(&due_entry(&row));
+        if let Some(queue) = queue_of_schedule(&row.definition)
+            && let Entry::Occupied(mut names) = index.by_queue.entry((namespace, queue))
+        {
+            names.get_mut().remove(name);
+            if names.get().is_empty() {
+                names.remove();
+            }
+        }
+        Some(row)
+    }
+}
+
+fn due_entry(row: &ScheduleRow) -> (DelayTime, NamespaceId, Name) {
+    (row.due_ms, row.namespace, row.name.clone())
+}

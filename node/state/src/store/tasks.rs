@@ -1,0 +1,129 @@
+//! The only ways in which the row of a task comes, changes and goes: tables, index and hash move together.
+
+use std::sync::Arc;
+
+use super::state::{PayloadEffect, State};
+use crate::model::{Direction, Name, QueueId, Seq, TaskId, TaskRow, TaskState, Totals};
+
+impl State {
+    pub(crate) fn insert(&mut self, mut row: TaskRow) {
+        let hash = row.rehash(&mut self.scratch);
+        self.tables.tasks_hash = self.tables.tasks_hash.wrapping_add(hash);
+        self.index.add(&row);
+        self.tables.tasks.insert(row);
+    }
+
+    /// Changes a task, and returns what `change` returns. A payload that is not needed any more is dropped.
+    pub(crate) fn update<T>(
+        &mut self,
+        seq: Seq,
+        change: impl FnOnce(&mut TaskRow) -> T,
+    ) -> Option<T> {
+        let revision = self.revision();
+        let shared = self.tables.tasks.get_mut(seq)?;
+        let links = self.tables.links.get(&seq).cloned();
+        let group = links.as_ref().and_then(|links| links.group.as_ref());
+        let row = Arc::make_mut(shared);
+        self.index.track(Direction::Remove, row, group);
+        let before = u128::from_le_bytes(row.hash);
+        let (was_finished, stood) = (row.finished_ms().is_some(), row.state());
+        let had_payload = row.payload().is_some();
+        let could_expire = row.can_expire();
+        let changed = change(row);
+        row.revision = revision;
+        let hash = row.rehash(&mut self.scratch);
+        self.index.track(Direction::Add, row, group);
+        let (queue, state_now) = (row.queue, row.state());
+        let is_finished = row.finished_ms().is_some();
+        let can_expire = row.can_expire();
+        if had_payload && row.payload().is_none() {
+            self.effects.push(PayloadEffect::Drop { seq: seq.0 });
+        }
+        if is_finished {
+            self.finished_now.push(seq.0);
+        }
+        self.tables.tasks_hash = self
+            .tables
+            .tasks_hash
+            .wrapping_sub(before)
+            .wrapping_add(hash);
+        match state_now {
+            TaskState::Completed if stood != state_now => {
+                self.totals(queue, |totals| totals.completed += 1);
+            }
+            TaskState::Discarded if stood != state_now => {
+                self.totals(queue, |totals| totals.discarded += 1);
+            }
+            _ => {}
+        }
+        if was_finished != is_finished {
+            self.index_key(seq);
+        }
+        if could_expire != can_expire {
+            self.index_expiration(seq);
+        }
+        if links.is_some() {
+            if state_now == TaskState::Completed && stood == TaskState::Discarded {
+                self.uncount_failed_child(seq);
+            }
+            self.update_links(seq, is_finished.then_some(state_now));
+            self.retain_result(seq);
+        }
+        if was_finished != is_finished && self.tables.parents.contains_key(&seq) {
+            self.update_results_of(seq);
+        }
+        self.update_overfull(queue);
+        Some(changed)
+    }
+
+    pub(crate) fn delete(&mut self, seq: Seq) {
+        let Some(row) = self.tables.tasks.remove(seq) else {
+            return;
+        };
+        if row.payload().is_some() {
+            self.effects.push(PayloadEffect::Drop { seq: seq.0 });
+        }
+        let hash = u128::from_le_bytes(row.hash);
+        self.tables.tasks_hash = self.tables.tasks_hash.wrapping_sub(hash);
+        self.index.remove(&row, self.group(seq).cloned().as_ref());
+        self.delete_key(&row);
+        self.delete_links(&row);
+        self.tables.errors.take(&seq, &mut self.scratch);
+        self.index_expiration(seq);
+        self.tables.details.take(&seq, &mut self.scratch);
+        self.update_overfull(row.queue);
+        self.remove_queue_if_empty(row.queue);
+        // A request that waits for the end of the task learns that the task is gone.
+        self.finished_now.push(seq.0);
+    }
+
+    pub(crate) fn update_overfull(&mut self, queue: QueueId) {
+        if self.index.queues[queue].finished.len() as u64 > self.bounds.finished_rows_max {
+            self.overfull.insert(queue);
+        } else if !self.overfull.is_empty() {
+            self.overfull.remove(&queue);
+        }
+    }
+
+    pub(crate) fn totals(&mut self, queue: QueueId, count: impl FnOnce(&mut Totals)) {
+        if let Some(row) = self.tables.queues.get_mut(&queue) {
+            count(&mut Arc::make_mut(row).totals);
+        }
+    }
+
+    /// Payload bytes held for all tasks that are not finished, or can be run again.
+    pub fn payload_bytes(&self) -> u64 {
+        self.index.payload_bytes
+    }
+
+    /// Payload bytes that count when a store is full. Those of discarded and cancelled tasks give direction to new
+    /// ones.
+    pub fn unfinished_payload_bytes(&self) -> u64 {
+        self.index.payload_bytes - self.index.ended_payload_bytes
+    }
+
+    pub(crate) fn task(&self, namespace: &Name, id: &TaskId) -> Option<&TaskRow> {
+        let namespace = self.index.namespace(namespace)?;
+        self.index.task(&self.tables.tasks, namespace, id)
+    }
+}

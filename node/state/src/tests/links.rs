@@ -1,0 +1,376 @@
+//! Groups that take turns, and tasks that wait for others.
+
+use std::sync::Arc;
+
+use taskstore_api::v1::{QueueRules, Wait};
+
+use super::*;
+use crate::commands::{ConfigureQueue, SettingsChange};
+use crate::model::{Encoded, Links, TaskState};
+
+fn world() -> World {
+    World::at_level(3, Limits::default())
+}
+
+impl World {
+    fn tied(&mut self, tasks: &[(&str, &str, &str)]) -> Vec<Result<Created, Rejection>> {
+        let tasks = tasks.iter().map(|(text, group, parent)| {
+            let links = Links {
+                group: (*group).into(),
+                parent: (!parent.is_empty()).then(|| id(parent)),
+            };
+            (task(text), (None, links).into()).into()
+        });
+        let create = CreateTasks {
+            namespace: name("ns"),
+            queue: name("q"),
+            tasks: tasks.collect(),
+        };
+        let outcome = self.one(Command::CreateTied(create));
+        self.check();
+        match outcome {
+            Outcome::Created(results) => results,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn group(&mut self, group: &str, count: usize) {
+        let names: Vec<String> = (1..=count).map(|n| format!("{group}{n}")).collect();
+        let tasks: Vec<_> = names
+            .iter()
+            .map(|text| (text.as_str(), group, ""))
+            .collect();
+        assert!(self.tied(&tasks).iter().all(Result::is_ok));
+    }
+
+    fn next(&mut self, claim_id: &str, tasks_max: u32) -> String {
+        let claimed = self.claim(claim_of(&["q"], claim_id, tasks_max));
+        self.check();
+        let ids = claimed.into_iter().map(|one| one.task.id.to_string());
+        ids.collect::<Vec<_>>().join(" ")
+    }
+
+    fn end(&mut self, text: &str, action: SettleAction) {
+        let token = Token(self.get(text).unwrap().token);
+        self.settle(text, token, action).unwrap();
+        self.check();
+    }
+
+    fn state_of(&self, text: &str) -> TaskState {
+        self.get(text).unwrap().state
+    }
+}
+
+#[test]
+fn a_flood_of_one_group_does_not_hold_up_another() {
+    let mut world = world();
+    world.group("a", 100);
+    assert_eq!(world.next("c1", 3), "a1 a2 a3");
+    world.group("b", 3);
+    world.create("q", vec![task("alone")]);
+    assert_eq!(world.next("c2", 1), "a4");
+    assert_eq!(world.next("c3", 6), "b1 alone a5 b2 a6 b3");
+    assert_eq!(world.next("c4", 2), "a7 a8");
+}
+
+/// There may be millions of tasks in groups.
+#[test]
+fn tasks_of_a_group_keep_its_name_once() {
+    let mut world = world();
+    world.group("a", 2);
+    let names = [1, 2].map(|seq| world.state.group(Seq(seq)).unwrap());
+    assert!(Arc::ptr_eq(names[0], names[1]));
+}
+
+/// A group that always has one task more, created as soon as the last is done, leaves the others their turn.
+#[test]
+fn a_group_that_comes_back_stands_behind_those_that_wait() {
+    let mut world = world();
+    world.group("a", 9);
+    world.group("b", 1);
+    let mut order = Vec::new();
+    for round in 0..6 {
+        let next = world.next(&format!("c{round}"), 1);
+        world.end(&next, complete());
+        if next.starts_with('b') {
+            world.tied(&[(&format!("b-{round}"), "b", "")]);
+        }
+        order.push(next[..1].to_owned());
+    }
+    assert_eq!(order.concat(), "ababab");
+}
+
+#[test]
+fn a_group_runs_as_many_tasks_as_it_may_and_others_go_on() {
+    let mut world = world();
+    let rules = QueueRules {
+        group_running_max: 2,
+        ..QueueRules::default()
+    };
+    let set = ConfigureQueue {
+        namespace: name("ns"),
+        queue: name("q"),
+        change: SettingsChange::Settings(Encoded(rules)),
+    };
+    world.group("a", 5);
+    world.group("b", 1);
+    world.one(Command::ConfigureQueue(set));
+    let available = |world: &World| world.state.available(&name("ns"), &name("q"));
+    assert_eq!(available(&world), 3);
+    assert_eq!(world.next("c1", 9), "a1 b1 a2");
+    assert_eq!((available(&world), world.next("c2", 9)), (0, String::new()));
+    let waits_for = world.message("a3").waits_for;
+    assert_eq!(waits_for, Wait::GroupLimit as i32);
+    world.state.take_ready_queues();
+    world.end("a1", fail());
+    assert_eq!(world.state.take_ready_queues().len(), 1);
+    assert_eq!(
+        (available(&world), world.next("c3", 9)),
+        (1, "a3".to_owned())
+    );
+}
+
+#[test]
+fn groups_enter_and_leave_the_line_with_a_new_limit() {
+    let mut world = world();
+    world.group("a", 4);
+    world.group("b", 2);
+    world.group("c", 1);
+    assert_eq!(world.next("c1", 4), "a1 b1 c1 a2");
+    for (running_max, available) in [(1, 0), (2, 1), (3, 2), (0, 3), (1, 0), (0, 3)] {
+        let rules = QueueRules {
+            group_running_max: running_max,
+            ..QueueRules::default()
+        };
+        world.one(Command::ConfigureQueue(ConfigureQueue {
+            namespace: name("ns"),
+            queue: name("q"),
+            change: SettingsChange::Settings(Encoded(rules)),
+        }));
+        world.check();
+        let found = world.state.available(&name("ns"), &name("q"));
+        assert_eq!(found, available, "at most {running_max}");
+    }
+    assert_eq!(world.next("c2", 9), "b2 a3 a4");
+}
+
+#[test]
+fn a_parent_waits_for_all_its_children_and_sees_how_many_failed() {
+    let mut world = world();
+    let report = [
+        ("report", "", ""),
+        ("p1", "", "report"),
+        ("p2", "", "report"),
+        ("p3", "", "report"),
+    ];
+    assert!(world.tied(&report).iter().all(Result::is_ok));
+    assert_eq!(world.state_of("report"), TaskState::Pending);
+    assert_eq!(world.next("c1", 9), "p1 p2 p3");
+    // Sent again, the call changes nothing.
+    assert!(
+        world
+            .tied(&report)
+            .iter()
+            .flatten()
+            .all(|created| created.existed)
+    );
+    world.end("p1", complete());
+    world.end("p2", discard());
+    // A child that is run again has counted.
+    world.act("p2", Action::Run).unwrap();
+    assert_eq!(world.next("c2", 1), "p2");
+    world.end("p2", complete());
+    assert_eq!(world.state_of("report"), TaskState::Pending);
+    // Whoever still waits can get more children.
+    assert!(world.tied(&[("p4", "", "report")])[0].is_ok());
+    world.act("p4", Action::Delete).unwrap();
+    world.end("p3", complete());
+    assert_eq!(world.state_of("report"), TaskState::Available);
+    let more = world.message("report");
+    assert_eq!((more.children, more.children_failed), (0, 2));
+    let late = world.tied(&[("p5", "", "report")]);
+    assert_eq!(late, [Err(Rejection::ParentStarted { id: id("report") })]);
+    assert_eq!(world.next("c3", 9), "report");
+}
+
+#[test]
+fn a_parent_waits_again_for_children_that_run_again_before_it_has_started() {
+    let mut world = World::at_level(4, Limits::default());
+    let all = ["report", "p1", "p2"];
+    world.tied(&[
+        ("report", "", ""),
+        ("p1", "", "report"),
+        ("p2", "", "report"),
+    ]);
+    // All of them were cancelled by mistake.
+    for action in [Action::Cancel, Action::Run] {
+        for text in all {
+            world.act(text, action).unwrap();
+            world.check();
+        }
+    }
+    assert_eq!(world.next("c1", 9), "p1 p2");
+    world.end("p1", discard());
+    world.end("p2", complete());
+    assert_eq!(world.state_of("report"), TaskState::Available);
+    world.act("p1", Action::Run).unwrap();
+    assert_eq!(world.state_of("report"), TaskState::Pending);
+    assert_eq!(world.next("c2", 9), "p1");
+    world.end("p1", discard());
+    let children = |world: &World| {
+        let more = world.message("report");
+        (more.children, more.children_failed)
+    };
+    assert_eq!(children(&world), (0, 1));
+    // The report has started, so it waits no more.
+    assert_eq!(world.next("c3", 9), "report");
+    world.act("p1", Action::Run).unwrap();
+    assert_eq!(world.state_of("report"), TaskState::Running);
+    assert_eq!(world.next("c4", 9), "p1");
+    assert_eq!(children(&world), (1, 0));
+    world.end("p1", complete());
+    assert_eq!(children(&world), (0, 0));
+}
+
+#[test]
+fn a_chain_runs_in_its_order_and_a_cancelled_parent_stays_so() {
+    let mut world = world();
+    world.tied(&[("c", "", ""), ("b", "", "c"), ("a", "", "b")]);
+    for (round, next) in ["a", "b", "c"].into_iter().enumerate() {
+        assert_eq!(world.next(&format!("c{round}"), 9), next);
+        world.end(next, complete());
+    }
+    world.tied(&[("late", "", ""), ("early", "", "late")]);
+    world.act("late", Action::Cancel).unwrap();
+    assert_eq!(world.next("c9", 9), "early");
+    // Run again, the parent waits as before.
+    world.act("late", Action::Run).unwrap();
+    assert_eq!(world.state_of("late"), TaskState::Pending);
+    world.act("late", Action::Cancel).unwrap();
+    world.end("early", complete());
+    assert_eq!(world.state_of("late"), TaskState::Cancelled);
+    let missing = world.tied(&[("x", "", "nobody")]);
+    assert_eq!(missing, [Err(Rejection::TaskNotFound { id: id("nobody") })]);
+}
+
+#[test]
+fn a_parent_that_its_own_child_replaces_stays_cancelled() {
+    let mut world = world();
+    let unique = UniqueKey {
+        key: "k".into(),
+        running: false,
+        replace: true,
+    };
+    let of = |parent: &str| Links {
+        parent: Some(id(parent)),
+        ..Links::default()
+    };
+    let create = |tasks| {
+        Command::CreateTied(CreateTasks {
+            namespace: name("ns"),
+            queue: name("q"),
+            tasks,
+        })
+    };
+    let first = vec![
+        (task("parent"), Some(unique.clone()).into()).into(),
+        (task("first"), (None, of("parent")).into()).into(),
+    ];
+    world.one(create(first));
+    assert_eq!(world.state_of("parent"), TaskState::Pending);
+    world.one(create(vec![
+        (task("second"), (Some(unique), of("parent")).into()).into(),
+    ]));
+    world.check();
+    assert_eq!(world.state_of("parent"), TaskState::Cancelled);
+    assert_eq!(world.next("c1", 9), "first second");
+}
+
+#[test]
+fn a_create_without_ties_of_a_task_that_has_some_is_a_duplicate() {
+    for level in [3, 4] {
+        let mut world = World::at_level(level, Limits::default());
+        let tied = [
+            ("alone", "", ""),
+            ("grouped", "g", ""),
+            ("parent", "", ""),
+            ("child", "", "parent"),
+        ];
+        assert!(world.tied(&tied).iter().all(Result::is_ok));
+        let mut plain = |text: &str| {
+            let created = world.create("q", vec![task(text)]).remove(0);
+            created.map(|created| created.existed)
+        };
+        assert_eq!(plain("alone"), Ok(true));
+        for text in ["grouped", "child"] {
+            let expected = match level {
+                3 => Ok(true),
+                _ => Err(Rejection::Duplicate { id: id(text) }),
+            };
+            assert_eq!(plain(text), expected, "at level {level}");
+        }
+        world.act("grouped", Action::Cancel).unwrap();
+        let again = world.create("q", vec![task("grouped")]).remove(0);
+        let is_duplicate = matches!(again, Err(Rejection::Duplicate { .. }));
+        assert_eq!(is_duplicate, level == 4, "{again:?}");
+        let sent_again = world.tied(&tied[..1]);
+        assert!(sent_again[0].as_ref().is_ok_and(|created| created.existed));
+    }
+}
+
+fn children_failed(world: &World) -> u32 {
+    world.message("parent").children_failed
+}
+
+#[test]
+fn a_child_that_is_completed_late_has_not_failed() {
+    for (level, failed) in [(4, 1), (5, 0)] {
+        let mut world = World::at_level(level, Limits::default());
+        world.tied(&[("parent", "", ""), ("child", "", "parent")]);
+        for round in 0..5 {
+            assert_eq!(world.next(&format!("c{round}"), 1), "child");
+            // The lease runs out, and the wait after it.
+            world.pass(30_000);
+            world.pass(60_000);
+        }
+        assert_eq!(world.state_of("child"), TaskState::Discarded);
+        assert_eq!(children_failed(&world), 1);
+        world.end("child", complete());
+        assert_eq!(children_failed(&world), failed, "at level {level}");
+    }
+}
+
+#[test]
+fn results_of_children_stay_until_their_parent_has_ended() {
+    let bounds = Limits::default();
+    for runs_again in [false, true] {
+        let mut world = World::at_level(5, bounds);
+        world.tied(&[
+            ("parent", "", ""),
+            ("child", "", "parent"),
+            ("last", "", "parent"),
+        ]);
+        world.create("q", vec![task("other")]);
+        assert_eq!(world.next("c1", 1), "child");
+        world.end("child", complete());
+        if runs_again {
+            world.act("parent", Action::Cancel).expect("it waits");
+            world.check();
+            world.act("parent", Action::Run).expect("it was cancelled");
+            world.check();
+        }
+        assert_eq!(world.next("c2", 2), "last other");
+        world.end("other", complete());
+        world.pass(2 * bounds.finished_age_ms_max);
+        world.check();
+        assert_eq!(world.get("other"), None);
+        assert!(world.get("child").is_some(), "its parent still waits");
+        world.end("last", complete());
+        assert_eq!(world.next("c3", 1), "parent");
+        world.pass(1_000);
+        assert!(world.get("child").is_some(), "its parent reads it");
+        world.end("parent", complete());
+        world.pass(1_000);
+        assert_eq!(world.get("child"), None);
+    }
+}
