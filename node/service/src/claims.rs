@@ -42,8 +42,8 @@ use super::request::Error;
 use super::{Miss, writes};
 use limits::WAITERS_MAX;
 use raft::consensus::{Consensus, Role};
-use state::command::{Claim, Claimed, Command, Outcome};
-use state::id::Name;
+use state::commands::{Claim, Claimed, Command, Outcome};
+use state::model::Name;
 use storage::store::Store;
 
 /// How often waiters whose callers are gone are removed, and queues trusted again whose expected tasks did not come.

@@ -6,22 +6,15 @@ use taskstore_api::v1;
 
 use super::old;
 use super::request::*;
-use state::access::Caller;
-use state::command::{Claimed, Command, Outcome, Rejection, Selection, TaskState};
-use state::encoded::Encoded;
-use state::id::{Key, Token};
-use state::old::answers::{Counters, TaskView};
-use state::record::command::{Condition, Effect, Record, Write, Written};
-use state::record::effects::Delete;
-use state::task::carried::Carried;
-use state::task::queues::{QueueFilter, QueuePlace};
-use state::task::read::Page;
-use state::task::show::Shown;
+use state::commands::{Claimed, Command, Condition, Delete, Effect, Outcome, Write, WriteResult};
+use state::legacy::{LegacyCounters, LegacyTask};
+use state::model::{Caller, Carried, Encoded, Key, Rejection, TaskState, TaskView, Token};
+use state::query::{QueueCursor, QueueFilter, Record, Selection, TaskPage};
 use state::testing::golden::Golden;
 use state::testing::{claim_of, id, name};
 
 pub(super) fn task() -> old::Task {
-    let view = TaskView {
+    let view = LegacyTask {
         seq: 1,
         namespace: name("ns"),
         queue: name("q"),
@@ -93,13 +86,13 @@ fn answers(golden: &mut Golden) {
     };
     ok("answer/claimed", Response::OldClaimed(vec![claimed]));
     ok("answer/task", Response::OldTask(Box::new(task())));
-    let page = Page {
+    let page = TaskPage {
         tasks: vec![task()],
         next_after_seq: 1,
         revision: 2,
     };
     ok("answer/page", Response::OldPage(page));
-    let stats = Counters([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13]);
+    let stats = LegacyCounters([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13]);
     ok("answer/queue_stats", Response::OldStats(stats));
 }
 
@@ -188,9 +181,9 @@ fn records(golden: &mut Golden) {
 /// What starts at feature level 2.
 fn of_level_2(golden: &mut Golden) {
     let ok = Ok::<Response, Error>;
-    let counts = Response::OldCounts(Counters::default(), 14);
+    let counts = Response::OldCounts(LegacyCounters::default(), 14);
     golden.line("2/answer/queue_counts", ok(counts));
-    let place = QueuePlace {
+    let place = QueueCursor {
         namespace: "ns".into(),
         queue: "r".into(),
     };
@@ -206,7 +199,7 @@ fn of_level_2(golden: &mut Golden) {
     };
     golden.line("2/request/list_queues", Request::ListQueues(list));
     golden.line("2/request/list_members", Request::ListMembers);
-    let queues = vec![("ns".into(), "q".into(), Counters::default(), 14)];
+    let queues = vec![("ns".into(), "q".into(), LegacyCounters::default(), 14)];
     let queues = Response::OldQueues(queues, Some(place), vec![vec![[1, 2, 3, 4, 5]]]);
     golden.line("2/answer/queues", ok(queues));
     let said = MemberFacts {
@@ -275,7 +268,7 @@ fn of_level_5(golden: &mut Golden) {
     let called = Request::ListMembers.called_by(Caller::Token("t".into()));
     golden.line("5/request/called", called);
     let ok = Ok::<Response, Error>;
-    let shown = Shown {
+    let shown = TaskView {
         seq: 1,
         task: v1::Task {
             id: "t1".into(),
@@ -290,7 +283,7 @@ fn of_level_5(golden: &mut Golden) {
     };
     golden.line("5/answer/claimed", ok(Response::Claimed(vec![claimed])));
     golden.line("5/answer/task", ok(Response::Task(Box::new(shown.clone()))));
-    let page = Page {
+    let page = TaskPage {
         tasks: vec![shown],
         next_after_seq: 1,
         revision: 2,
@@ -301,7 +294,7 @@ fn of_level_5(golden: &mut Golden) {
 }
 
 pub(super) fn acquired() -> Response {
-    let written = Written {
+    let written = WriteResult {
         done: true,
         revision: 1,
         added: Vec::new(),

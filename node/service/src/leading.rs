@@ -10,10 +10,9 @@ use super::{Miss, Origin, Service, old, unavailable};
 use limits::FRAME_BYTES_MAX;
 use raft::consensus::Role;
 use raft::transport::peers::ForwardError;
-use state::access::Caller;
-use state::access::guard::Called;
-use state::command::{Command, Selection};
-use state::id::Name;
+use state::commands::{Command, WithCaller};
+use state::model::{Caller, Name};
+use state::query::Selection;
 
 /// How long a request waits for a leader before its caller is told that there is none.
 const LEADER_PATIENCE: Duration = Duration::from_secs(3);
@@ -247,7 +246,7 @@ fn not_understood(error: impl std::fmt::Display) -> Miss {
 pub(super) fn called(command: Command, by: Option<&Caller>) -> Command {
     match by {
         None => command,
-        Some(by) => Command::Called(Called {
+        Some(by) => Command::WithCaller(WithCaller {
             by: by.clone(),
             command: Box::new(command),
         }),

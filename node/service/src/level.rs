@@ -15,8 +15,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use taskstore_api::v1::QueueRules;
 
 use super::request::{Error, Request};
-use state::command::{Command, Lease, Rejection, RulesChange, Settle, SettleAction, Target};
-use state::id::{Name, TaskId};
+use state::commands::{Command, Lease, SettingsChange, Settle, SettleAction, Target};
+use state::model::{Name, Rejection, TaskId};
 use storage::store::Store;
 use storage::version;
 
@@ -64,9 +64,9 @@ pub fn of_command(command: &Command) -> u32 {
         Command::Extend(extend) => of_leases([&extend.lease]),
         Command::Tick | Command::ReserveMembers(_) | Command::SetLevel(_) => FIRST,
         Command::CreateTasks(_) | Command::Report(..) => 5,
-        Command::SetRules(set) => match &set.change {
-            RulesChange::Rules(settings) => of_settings(settings.0),
-            RulesChange::Paused(_) => 3,
+        Command::ConfigureQueue(set) => match &set.change {
+            SettingsChange::Settings(settings) => of_settings(settings.0),
+            SettingsChange::Paused(_) => 3,
         },
         Command::Act(act) => match &act.target {
             Target::Filter(filter) => filter.selection.level().max(2),
@@ -76,7 +76,7 @@ pub fn of_command(command: &Command) -> u32 {
         Command::Write(write) => write.level(),
         Command::CreateTied(_) | Command::Schedule(_) => 3,
         Command::SetAccess(_) => 5,
-        Command::Called(called) => of_command(&called.command).max(5),
+        Command::WithCaller(called) => of_command(&called.command).max(5),
     }
 }
 
@@ -114,12 +114,12 @@ fn is_release_later(settle: &Settle) -> bool {
 
 fn of_names<'a>(namespace: &Name, queues: impl IntoIterator<Item = &'a Name>) -> u32 {
     let is_of_first =
-        namespace.is_of_first_level() && queues.into_iter().all(Name::is_of_first_level);
+        namespace.is_valid_at_level_1() && queues.into_iter().all(Name::is_valid_at_level_1);
     if is_of_first { FIRST } else { NAMES }
 }
 
 fn of_ids<'a>(ids: impl IntoIterator<Item = &'a TaskId>) -> u32 {
-    let is_of_first = ids.into_iter().all(TaskId::is_of_first_level);
+    let is_of_first = ids.into_iter().all(TaskId::is_valid_at_level_1);
     if is_of_first { FIRST } else { NAMES }
 }
 
@@ -177,8 +177,9 @@ mod tests {
 
     use super::*;
     use crate::request::List;
-    use state::command::{Claim, Create, Extend, NewTask, Settle, SettleAction};
-    use state::id::Token;
+    use state::commands::{Claim, Extend, Settle, SettleAction};
+    use state::legacy::LegacyCreate;
+    use state::model::{NewTask, Token};
 
     /// Asks for a namespace, a queue and an id in each way that clients have.
     fn requests(namespace: &str, queue: &str, id: &str) -> Vec<Request> {
@@ -199,7 +200,7 @@ mod tests {
             token: Token(1),
         };
         vec![
-            Request::Write(Command::Create(Create {
+            Request::Write(Command::Create(LegacyCreate {
                 namespace: namespace.clone(),
                 queue: queue.clone(),
                 tasks: vec![NewTask {

@@ -50,7 +50,7 @@ use crate::metrics::Metrics;
 use raft::consensus::{Consensus, ProposeError, Role};
 use raft::transport::peers::Peers;
 use raft::transport::wire::Facts;
-use state::access::row::AccessRow;
+use state::model::AccessRow;
 use storage::store::Store;
 
 /// The rules of a store. Whoever waits for them hears of each change.
@@ -158,7 +158,11 @@ impl Service {
         let claims = Claims::start(consensus.clone(), state.clone(), proposer.clone());
         let waits = Waits::start(consensus.clone(), state.clone(), peers.clone());
         let recent = Arc::new(Recent::default());
-        tokio::spawn(recent::run(Arc::downgrade(&recent), Arc::downgrade(&state)));
+        tokio::spawn(recent::run(
+            Arc::downgrade(&recent),
+            Arc::downgrade(&state),
+            own.clone(),
+        ));
         tokio::spawn(ticker::run(
             consensus.clone(),
             state.clone(),

@@ -8,15 +8,14 @@ use prost::{DecodeError, Message};
 use taskstore_api::v1;
 
 use super::request::Response;
-use state::command::Outcome;
-use state::encoded::Encoded;
-use state::old::answers::{Counters, TaskView};
-use state::task::show::Shown;
+use state::commands::Outcome;
+use state::legacy::{LegacyCounters, LegacyTask};
+use state::model::{Encoded, TaskView};
 
 /// A task and its payload.
-pub type Task = (TaskView, Bytes);
+pub type Task = (LegacyTask, Bytes);
 /// The namespace, the name, the counters and the cancelled tasks of a queue.
-pub type Queue = (String, String, Counters, u64);
+pub type Queue = (String, String, LegacyCounters, u64);
 /// The fields of `v1::QueueSample`.
 pub type Sample = [u64; 5];
 
@@ -39,7 +38,7 @@ pub(super) fn at_level(response: Response, level: u32) -> Response {
             Response::OldPage(page.with(|task| split(task, |rest| rest, &mut more)))
         }
         Response::Queue(Encoded(queue)) if level < 3 => {
-            let (counters, cancelled) = Counters::take(&mut queue.stats.unwrap_or_default());
+            let (counters, cancelled) = LegacyCounters::take(&mut queue.stats.unwrap_or_default());
             match level {
                 ..2 => Response::OldStats(counters),
                 2.. => Response::OldCounts(counters, cancelled),
@@ -72,7 +71,7 @@ pub(super) fn read(response: Response) -> Result<Response, DecodeError> {
         Response::More(first, more) => (*first, more),
         first => (first, Vec::new()),
     };
-    let stats = |counters: Counters, cancelled| {
+    let stats = |counters: LegacyCounters, cancelled| {
         Response::Queue(Encoded(v1::Queue {
             stats: Some(counters.join(cancelled, None)),
             ..v1::Queue::default()
@@ -117,21 +116,21 @@ fn decoded<M: Message + Default>(more: Vec<Bytes>) -> Result<impl FnMut() -> M, 
 
 /// `item` puts the later fields of the task into the message that its answer has for each task.
 fn split<M: Message>(
-    mut shown: Shown,
+    mut shown: TaskView,
     item: impl Fn(v1::Task) -> M,
     more: &mut Vec<Bytes>,
 ) -> Task {
-    let first = (TaskView::take(&mut shown), take(&mut shown.task.payload));
+    let first = (LegacyTask::take(&mut shown), take(&mut shown.task.payload));
     more.push(encoded(item(shown.task)));
     first
 }
 
-fn join((first, payload): Task, rest: v1::Task) -> Shown {
+fn join((first, payload): Task, rest: v1::Task) -> TaskView {
     first.join(v1::Task { payload, ..rest })
 }
 
 fn split_queue(mut queue: v1::ListedQueue, more: &mut Vec<Bytes>) -> (Queue, Vec<Sample>) {
-    let (counters, cancelled) = Counters::take(queue.stats.get_or_insert_default());
+    let (counters, cancelled) = LegacyCounters::take(queue.stats.get_or_insert_default());
     let (namespace, name) = (take(&mut queue.namespace), take(&mut queue.queue));
     let recent = take(&mut queue.recent).into_iter();
     let recent = recent.map(|mut sample| in_order(&mut sample).map(take));

@@ -21,7 +21,7 @@ use limits::{
     PROPOSALS_WAITING_MAX,
 };
 use raft::consensus::{Consensus, ProposeError, Role};
-use state::command::{Command, Entry, Outcome};
+use state::commands::{Command, Entry, Outcome};
 use storage::types::EntryBytes;
 
 /// Time after which the entries in flight may have lost their quorum.

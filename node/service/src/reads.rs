@@ -10,11 +10,8 @@ use super::records::get_records;
 use super::request::{Error, List, ListQueues, Request, Response, UnavailableCause};
 use super::{Miss, Service, unavailable};
 use state::State;
-use state::access::Right;
-use state::command::Rejection;
-use state::encoded::Encoded;
-use state::task::queues::QueuePage;
-use state::task::show::Shown;
+use state::model::{Encoded, Permission, Rejection, TaskView};
+use state::query::QueuePage;
 
 impl Service {
     /// Reads the rows of this member.
@@ -27,7 +24,7 @@ impl Service {
                 with_payload,
             } => {
                 let shown = self.state.read(|state| {
-                    state.check_task(by, Right::Read, namespace, id).ok()?;
+                    state.check_task(by, Permission::Read, namespace, id).ok()?;
                     state.get(namespace, id)
                 });
                 let missing =
@@ -108,7 +105,7 @@ impl Service {
 
     pub(super) async fn payloads<'a>(
         &self,
-        tasks: impl ExactSizeIterator<Item = &'a Shown>,
+        tasks: impl ExactSizeIterator<Item = &'a TaskView>,
     ) -> Result<Vec<Option<Bytes>>, Miss> {
         self.state.payloads(tasks).await.map_err(|error| {
             tracing::warn!(%error, "payloads cannot be read");
@@ -121,12 +118,12 @@ impl Service {
 
     /// Adds the payloads to the tasks. A task without a payload was finished meanwhile and is read again, so
     /// that an unfinished task never comes without its payload.
-    async fn attach(&self, tasks: &mut [Shown]) -> Result<(), Miss> {
+    async fn attach(&self, tasks: &mut [TaskView]) -> Result<(), Miss> {
         let payloads = self.payloads(tasks.iter()).await?;
         for (shown, payload) in tasks.iter_mut().zip(payloads) {
             if let Some(payload) = payload {
                 shown.task.payload = payload;
-            } else if let Some(now) = self.state.read(|state| state.get_again(shown.seq)) {
+            } else if let Some(now) = self.state.read(|state| state.get_by_seq(shown.seq)) {
                 *shown = now;
             }
         }

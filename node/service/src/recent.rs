@@ -6,10 +6,12 @@ use std::sync::{Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use taskstore_api::v1::{ListedQueue, QueueSample, QueueStatsResponse};
+use tokio::sync::watch;
 
+use super::Facts;
 use super::clock::now_ms;
 use limits::{QUEUES_MEASURED_MAX, QUEUES_SAMPLES_MAX};
-use state::task::queues::Survey;
+use state::query::Survey;
 use storage::store::Store;
 
 /// Time between two samples.
@@ -18,9 +20,16 @@ const EVERY: Duration = Duration::from_secs(15);
 /// The counters of single queues at one moment, by namespace and name.
 type Counters = HashMap<(String, String), QueueStatsResponse>;
 
+struct Sample {
+    at: Instant,
+    counters: Counters,
+    /// Whether every queue was sampled, so that a missing one did not exist yet.
+    is_complete: bool,
+}
+
 /// The samples, oldest first.
 #[derive(Default)]
-pub struct Recent(Mutex<VecDeque<(Instant, Counters)>>);
+pub struct Recent(Mutex<VecDeque<Sample>>);
 
 impl Recent {
     /// Gives each of these queues its samples.
@@ -28,10 +37,12 @@ impl Recent {
         let kept = self.kept();
         for queue in queues {
             let key = (queue.namespace.clone(), queue.queue.clone());
-            let samples = kept.iter().filter_map(|(at, counters)| {
-                let stats = counters.get(&key)?;
+            let samples = kept.iter().filter_map(|sample| {
+                // Without this zero baseline, a new queue's first tasks would be missing from its rates.
+                let absent = sample.is_complete.then(QueueStatsResponse::default);
+                let stats = sample.counters.get(&key).copied().or(absent)?;
                 Some(QueueSample {
-                    ago_ms: at.elapsed().as_millis() as u64,
+                    ago_ms: sample.at.elapsed().as_millis() as u64,
                     available: stats.available,
                     created_total: stats.created_total,
                     completed_total: stats.completed_total,
@@ -42,28 +53,36 @@ impl Recent {
         }
     }
 
-    fn add(&self, queues: Vec<ListedQueue>) {
+    fn add(&self, queues: Vec<ListedQueue>, is_complete: bool) {
         let queues = queues.into_iter();
         let counters = queues.filter_map(|one| Some(((one.namespace, one.queue), one.stats?)));
         let mut kept = self.kept();
         if kept.len() == QUEUES_SAMPLES_MAX {
             kept.pop_front();
         }
-        kept.push_back((Instant::now(), counters.collect()));
+        kept.push_back(Sample {
+            at: Instant::now(),
+            counters: counters.collect(),
+            is_complete,
+        });
     }
 
-    fn kept(&self) -> MutexGuard<'_, VecDeque<(Instant, Counters)>> {
+    fn kept(&self) -> MutexGuard<'_, VecDeque<Sample>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Samples for as long as the service lives.
-pub async fn run(recent: Weak<Recent>, state: Weak<Store>) {
+pub async fn run(recent: Weak<Recent>, state: Weak<Store>, mut own: watch::Receiver<Facts>) {
+    // Counters from before the member has caught up would show the log replay as a burst of tasks.
+    if own.wait_for(|facts| facts.ready).await.is_err() {
+        return;
+    }
     while let (Some(recent), Some(state)) = (recent.upgrade(), state.upgrade()) {
         // A survey of many queues takes long enough to hold up requests.
-        let surveyed = tokio::task::spawn_blocking(move || survey(&state).1);
-        if let Ok(queues) = surveyed.await {
-            recent.add(queues);
+        let surveyed = tokio::task::spawn_blocking(move || survey(&state));
+        if let Ok((survey, queues)) = surveyed.await {
+            recent.add(queues, survey.queues() <= QUEUES_MEASURED_MAX as u64);
         }
         drop(recent);
         tokio::time::sleep(EVERY).await;
@@ -105,7 +124,7 @@ mod tests {
         let recent = Recent::default();
         let more = 3;
         for available in 0..(QUEUES_SAMPLES_MAX + more) as u64 {
-            recent.add(vec![view("mail", available)]);
+            recent.add(vec![view("mail", available)], false);
         }
         let mut queues = [view("quiet", 0), view("mail", 0)];
         recent.fill(&mut queues);
@@ -114,5 +133,16 @@ mod tests {
         assert_eq!(kept[1].len(), QUEUES_SAMPLES_MAX);
         assert_eq!(kept[1][0].available, more as u64, "the oldest comes first");
         assert!(kept[1][0].ago_ms >= kept[1][1].ago_ms);
+    }
+
+    #[test]
+    fn a_new_queue_starts_from_zero() {
+        let recent = Recent::default();
+        recent.add(Vec::new(), true);
+        recent.add(vec![view("mail", 40)], true);
+        let mut queues = [view("mail", 40)];
+        recent.fill(&mut queues);
+        let available = queues[0].recent.iter().map(|sample| sample.available);
+        assert_eq!(available.collect::<Vec<_>>(), [0, 40]);
     }
 }

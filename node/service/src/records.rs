@@ -8,10 +8,9 @@ use super::{Miss, Service};
 use crate::request::{Error, Here, ListRecords, Records, Request, Response};
 use limits::WRITE_BYTES_MAX;
 use state::State;
-use state::access::Caller;
-use state::command::{Command, Outcome, Rejection};
-use state::id::{Key, Name};
-use state::record::command::{Effect, Held, Record, Verdict, Write};
+use state::commands::{Command, Effect, HeldLease, Outcome, Write, WriteForecast};
+use state::model::{Caller, Key, Name, Rejection};
+use state::query::Record;
 
 impl Service {
     /// Serves a request that is not forwarded as a whole.
@@ -73,10 +72,10 @@ impl Service {
         loop {
             let may_wait = Instant::now() < until;
             let verdict = match may_wait {
-                true => self.state.read(|state| state.write_would(write)),
-                false => Verdict::Refused,
+                true => self.state.read(|state| state.forecast_write(write)),
+                false => WriteForecast::Rejected,
             };
-            if let Verdict::Waits(records) = verdict {
+            if let WriteForecast::Waits(records) = verdict {
                 if place.is_none() {
                     let bytes = Command::Write(write.clone()).encode().len();
                     place = Some(self.waits.place(bytes).map_err(Miss::Final)?);
@@ -85,7 +84,7 @@ impl Service {
                 turn = waits.await?;
                 continue;
             }
-            let waits = verdict == Verdict::Done;
+            let waits = verdict == WriteForecast::Done;
             let command = Command::Write(Write {
                 waits,
                 ..write.clone()
@@ -162,7 +161,7 @@ impl Service {
         let [Effect::Extend(extend)] = &write.effects[..] else {
             return outcome;
         };
-        let Held::Record { key, token } = &extend.held else {
+        let HeldLease::Record { key, token } = &extend.held else {
             return outcome;
         };
         Outcome::Extended(match (written, extend.lease_ms) {
@@ -183,7 +182,7 @@ impl Service {
     pub(super) fn may_grow(&self, command: &Command) -> bool {
         match command.content() {
             Command::Write(write) => {
-                write.brings_data() || self.state.read(|state| write.may_grow(state))
+                write.adds_data() || self.state.read(|state| write.may_grow(state))
             }
             Command::Schedule(change) => self.may_grow_by(change),
             command => command.creates(),
@@ -233,15 +232,15 @@ mod tests {
 
     use super::*;
     use limits::LIST_SCAN_ROWS_MAX;
-    use state::Bounds;
+    use state::model::Limits;
     use state::testing::records::{put, put_for};
     use state::testing::{World, name};
 
     #[tokio::test]
     async fn a_page_is_empty_only_where_no_record_is_left() {
-        let mut world = World::of_records_with(Bounds {
+        let mut world = World::of_records_with(Limits {
             tick_items_max: 1,
-            ..Bounds::default()
+            ..Limits::default()
         });
         world.done(vec![put("a", ""), put("z", "")]);
         let ended: Vec<Effect> = (0..2 * LIST_SCAN_ROWS_MAX)

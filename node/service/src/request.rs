@@ -6,17 +6,10 @@ use serde::{Deserialize, Serialize};
 use taskstore_api::v1;
 
 use super::old;
-use state::access::Caller;
-use state::command::{Claim, Claimed, Command, Outcome, Rejection, Selection};
-use state::encoded::Encoded;
-use state::id::{Key, Name, TaskId};
-use state::old::answers::Counters;
-use state::record::command::{Changes, Record, Write, Written};
-use state::schedule::row::ScheduleRow;
-use state::task::carried::Carried;
-use state::task::queues::{QueueFilter, QueuePlace};
-use state::task::read::Page;
-use state::task::show::Shown;
+use state::commands::{Claim, Claimed, Command, Outcome, Write, WriteResult};
+use state::legacy::LegacyCounters;
+use state::model::{Caller, Carried, Encoded, Key, Name, Rejection, ScheduleRow, TaskId, TaskView};
+use state::query::{QueueCursor, QueueFilter, Record, RecordChanges, Selection, TaskPage};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Request {
@@ -90,7 +83,7 @@ pub struct ListSchedules {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ListQueues {
     pub filter: QueueFilter,
-    pub from: QueuePlace,
+    pub from: QueueCursor,
     pub page_size: u32,
     pub with_recent: bool,
 }
@@ -197,15 +190,15 @@ pub enum Response {
     Outcome(Outcome),
     OldClaimed(Vec<Claimed<old::Task>>),
     OldTask(Box<old::Task>),
-    OldPage(Page<old::Task>),
-    OldStats(Counters),
+    OldPage(TaskPage<old::Task>),
+    OldStats(LegacyCounters),
     /// The counters, and the number of cancelled tasks.
-    OldCounts(Counters, u64),
+    OldCounts(LegacyCounters, u64),
     Records(Records),
-    Changes(Changes),
+    Changes(RecordChanges),
     /// The outcome of each command of a `WriteEach`.
     Outcomes(Vec<Outcome>),
-    OldQueues(Vec<old::Queue>, Option<QueuePlace>, Vec<Vec<old::Sample>>),
+    OldQueues(Vec<old::Queue>, Option<QueueCursor>, Vec<Vec<old::Sample>>),
     Members(Vec<MemberView>),
     Queue(Encoded<v1::Queue>),
     /// An answer, and for each of its items an encoded message with the fields that came after level 1.
@@ -215,14 +208,14 @@ pub enum Response {
         unix_ms: u64,
     },
     // Between members from feature level 5 on:
-    Claimed(Vec<Claimed<Shown>>),
-    Task(Box<Shown>),
-    Page(Page),
+    Claimed(Vec<Claimed<TaskView>>),
+    Task(Box<TaskView>),
+    Page(TaskPage),
     /// A page of queues, and where the next page begins.
-    Queues(Vec<Encoded<v1::ListedQueue>>, Option<QueuePlace>),
+    Queues(Vec<Encoded<v1::ListedQueue>>, Option<QueueCursor>),
     /// A write that has only acquired a record, and what is left of the lease.
     Acquired {
-        written: Written,
+        written: WriteResult,
         lease_ms: u64,
     },
 }
@@ -230,7 +223,7 @@ pub enum Response {
 impl Response {
     /// Returns the carried fields of each task in the answer, in order.
     pub fn carried(&self) -> Vec<Carried> {
-        let of = |shown: &Shown| shown.carried.clone();
+        let of = |shown: &TaskView| shown.carried.clone();
         match self {
             Response::Claimed(tasks) => tasks.iter().map(|one| of(&one.task)).collect(),
             Response::Task(task) => vec![of(task)],

@@ -7,19 +7,16 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use super::request::{ChangesAfter, Here, Request};
-use state::access::{Access, Caller, Denial, Right, Scope, sqs};
-use state::command::{Command, Target};
-use state::id::Name;
-use state::record::command::{Condition, Effect, Held, Write};
-use state::record::effects::Subject;
-use state::schedule::command::Change;
-use state::schedule::row::queue_of;
+use state::commands::{
+    Command, Condition, Effect, EffectTarget, HeldLease, ScheduleChange, Target, Write,
+};
+use state::model::{AccessPolicy, Caller, Denial, Name, Permission, Scope, queue_of_schedule, sqs};
 
 /// Returns the request as its caller may make it. `right` is that of the operation.
 pub fn admit(
-    access: &Access,
+    access: &AccessPolicy,
     caller: &Caller,
-    right: Right,
+    right: Permission,
     request: Request,
 ) -> Result<Request, Box<Denial>> {
     let mut needs = Needs {
@@ -44,8 +41,8 @@ pub fn admit(
 
 struct Needs {
     /// The right of the operation. The parts of a write have rights of their own.
-    right: Right,
-    all: Vec<(Right, Scope)>,
+    right: Permission,
+    all: Vec<(Permission, Scope)>,
     redrives: Vec<Redrive>,
 }
 
@@ -89,13 +86,13 @@ impl Redrive {
         })
     }
 
-    fn check(self, access: &Access, caller: &Caller) -> Result<(), Box<Denial>> {
+    fn check(self, access: &AccessPolicy, caller: &Caller) -> Result<(), Box<Denial>> {
         let queue = |name| Scope::Queue(self.namespace.clone(), name);
         let any_queue = || Scope::Queues(Some(self.namespace.clone()), String::new());
         let target = self.target.map_or_else(any_queue, queue);
         for (rights, scope) in [
-            ([Right::Read, Right::Work], queue(self.source)),
-            ([Right::Create, Right::Manage], target),
+            ([Permission::Read, Permission::Work], queue(self.source)),
+            ([Permission::Create, Permission::Manage], target),
         ] {
             if !rights
                 .iter()
@@ -113,7 +110,7 @@ impl Redrive {
 }
 
 impl Needs {
-    fn need(&mut self, right: Right, scope: Scope) {
+    fn need(&mut self, right: Permission, scope: Scope) {
         self.all.push((right, scope));
     }
 
@@ -122,7 +119,7 @@ impl Needs {
     }
 
     /// Something in a queue that the request does not name.
-    fn some_queue(&mut self, right: Right, namespace: &Name) {
+    fn some_queue(&mut self, right: Permission, namespace: &Name) {
         let scope = Scope::Queues(Some(namespace.clone()), String::new());
         // A batch names the same namespace a thousand times.
         if self
@@ -153,8 +150,8 @@ impl Needs {
             Request::Get { namespace, .. } => self.some_queue(right, namespace),
             Request::ListSchedules(list) => self.some_queue(right, &list.namespace),
             Request::RunSchedule { namespace, .. } => {
-                self.some_queue(Right::Manage, namespace);
-                self.some_queue(Right::Create, namespace);
+                self.some_queue(Permission::Manage, namespace);
+                self.some_queue(Permission::Create, namespace);
             }
             Request::ListQueues(list) => {
                 let filter = &list.filter;
@@ -207,17 +204,17 @@ impl Needs {
                 Target::Ids(_) => self.some_queue(right, &act.namespace),
                 Target::Filter(filter) => self.queue(&act.namespace, &filter.queue),
             },
-            Command::SetRules(set) => self.queue(&set.namespace, &set.queue),
-            Command::Schedule(Change::Set(set)) => {
+            Command::ConfigureQueue(set) => self.queue(&set.namespace, &set.queue),
+            Command::Schedule(ScheduleChange::Set(set)) => {
                 // Another schedule may have the name, and its tasks go elsewhere.
-                self.some_queue(Right::Manage, &set.namespace);
-                if let Some(queue) = queue_of(&set.definition) {
-                    for right in [Right::Manage, Right::Create] {
+                self.some_queue(Permission::Manage, &set.namespace);
+                if let Some(queue) = queue_of_schedule(&set.definition) {
+                    for right in [Permission::Manage, Permission::Create] {
                         self.need(right, Scope::Queue(set.namespace.clone(), queue.clone()));
                     }
                 }
             }
-            Command::Schedule(Change::Delete { namespace, .. }) => {
+            Command::Schedule(ScheduleChange::Delete { namespace, .. }) => {
                 self.some_queue(right, namespace)
             }
             Command::Write(write) => self.of_write(write),
@@ -225,13 +222,13 @@ impl Needs {
                 let queues = claim.queues.iter();
                 queues.for_each(|queue| self.queue(&claim.namespace, queue));
             }
-            Command::Called(called) => self.of_command(&called.command),
+            Command::WithCaller(called) => self.of_command(&called.command),
             // Only members give these.
             Command::Tick
             | Command::ReserveMembers(_)
             | Command::SetLevel(_)
             | Command::SetAccess(_)
-            | Command::Schedule(Change::Tick(_) | Change::TickAll(_)) => {
+            | Command::Schedule(ScheduleChange::Tick(_) | ScheduleChange::TickAll(_)) => {
                 self.need(right, Scope::Store)
             }
         }
@@ -240,27 +237,29 @@ impl Needs {
     /// Each effect needs its own right, and each condition `Read`.
     fn of_write(&mut self, write: &Write) {
         let namespace = &write.namespace;
-        let record = |key: &state::id::Key| Scope::Record(namespace.clone(), key.clone());
+        let record = |key: &state::model::Key| Scope::Record(namespace.clone(), key.clone());
         for condition in &write.conditions {
             match condition {
-                Condition::Record { key, .. } | Condition::Lease(Held::Record { key, .. }) => {
-                    self.need(Right::Read, record(key));
+                Condition::Record { key, .. } | Condition::Lease(HeldLease::Record { key, .. }) => {
+                    self.need(Permission::Read, record(key));
                 }
-                Condition::Lease(Held::Task { .. }) => self.some_queue(Right::Read, namespace),
+                Condition::Lease(HeldLease::Task { .. }) => {
+                    self.some_queue(Permission::Read, namespace)
+                }
             }
         }
         for effect in &write.effects {
             self.redrives.extend(Redrive::stored_by(namespace, effect));
             match effect.rule().subject() {
-                Subject::Record(key) => self.need(Right::Write, record(key)),
-                Subject::NewTask { queue, parent, .. } => {
+                EffectTarget::Record(key) => self.need(Permission::Write, record(key)),
+                EffectTarget::NewTask { queue, parent, .. } => {
                     let scope = Scope::Queue(namespace.clone(), queue.clone());
-                    self.need(Right::Create, scope);
+                    self.need(Permission::Create, scope);
                     if parent.is_some() {
-                        self.some_queue(Right::Create, namespace);
+                        self.some_queue(Permission::Create, namespace);
                     }
                 }
-                Subject::HeldTask { .. } => self.some_queue(Right::Work, namespace),
+                EffectTarget::HeldTask { .. } => self.some_queue(Permission::Work, namespace),
             }
         }
     }

@@ -16,12 +16,11 @@ use super::{Miss, Service};
 use limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX, CALL_MS_MAX};
 use raft::consensus::Role;
 use state::State;
-use state::access::{Caller, Right};
-use state::clocks::WallTime;
-use state::command::{Command, CreateTasks, Creation, Outcome, Rejection};
-use state::id::{Name, TaskId};
-use state::schedule::command::{Change, Tick};
-use state::schedule::row::ScheduleRow;
+use state::commands::{Command, Outcome, ScheduleChange};
+use state::model::{
+    Caller, CreateTasks, Creation, Name, Permission, Rejection, ScheduleRow, ScheduleTick, TaskId,
+    WallTime,
+};
 
 /// Shortest pause between two looks at the schedules, so that many ticks share one entry.
 const LOOK_PAUSE: Duration = Duration::from_millis(20);
@@ -67,11 +66,11 @@ pub async fn run(service: Weak<Service>) {
 impl Service {
     pub(super) async fn change_schedule(
         &self,
-        mut change: Change,
+        mut change: ScheduleChange,
         by: Option<&Caller>,
         deadline: Instant,
     ) -> Result<Outcome, Miss> {
-        if let Change::Set(set) = &mut change {
+        if let ScheduleChange::Set(set) = &mut change {
             let now_ms = self.clock.stamp().ok_or(Miss::NotHere)?.wall_time_ms;
             set.next_ms = after(&schedule(&set.definition), now_ms, now_ms);
         }
@@ -90,7 +89,7 @@ impl Service {
     ) -> Result<Outcome, Miss> {
         self.confirm(deadline).await?;
         let row = self.state.read(|state| {
-            for right in [Right::Manage, Right::Create] {
+            for right in [Permission::Manage, Permission::Create] {
                 state.check_schedule_of(by, right, namespace, name)?;
             }
             let row = state.schedule(namespace, name).cloned();
@@ -107,14 +106,14 @@ impl Service {
     }
 
     /// Returns whether a change may add rows to the store. A schedule that is there can be paused on a full disk, too.
-    pub(super) fn may_grow_by(&self, change: &Change) -> bool {
+    pub(super) fn may_grow_by(&self, change: &ScheduleChange) -> bool {
         match change {
-            Change::Set(set) => {
+            ScheduleChange::Set(set) => {
                 let is_new = |state: &State| state.schedule(&set.namespace, &set.name).is_none();
                 self.state.read(is_new)
             }
-            Change::Tick(_) | Change::TickAll(_) => true,
-            Change::Delete { .. } => false,
+            ScheduleChange::Tick(_) | ScheduleChange::TickAll(_) => true,
+            ScheduleChange::Delete { .. } => false,
         }
     }
 
@@ -138,7 +137,7 @@ impl Service {
         let ticks = tokio::task::spawn_blocking(move || {
             let ticks = due.into_iter();
             let ticks = ticks.map(|(namespace, row)| tick_of(namespace, &row, now_ms));
-            ticks.collect::<Vec<Tick>>()
+            ticks.collect::<Vec<ScheduleTick>>()
         });
         let ticks = ticks.await.map_err(|_| Miss::NotHere)?;
         if ticks.is_empty() {
@@ -146,8 +145,8 @@ impl Service {
         }
         let deadline = Instant::now() + Duration::from_millis(CALL_MS_MAX);
         let change = match self.gate.level() {
-            ..5 => Change::Tick(ticks),
-            5.. => Change::TickAll(ticks),
+            ..5 => ScheduleChange::Tick(ticks),
+            5.. => ScheduleChange::TickAll(ticks),
         };
         let command = Command::Schedule(change);
         self.write(&command, deadline).await.map(drop)
@@ -155,7 +154,7 @@ impl Service {
 }
 
 /// Returns what a leader proposes for a schedule that is due.
-pub fn tick_of(namespace: Name, row: &ScheduleRow, now_ms: u64) -> Tick {
+pub fn tick_of(namespace: Name, row: &ScheduleRow, now_ms: u64) -> ScheduleTick {
     let schedule = schedule(&row.definition);
     let next_ms = after(&schedule, row.next_ms.0, now_ms);
     let queue = queue_of(&schedule);
@@ -164,7 +163,7 @@ pub fn tick_of(namespace: Name, row: &ScheduleRow, now_ms: u64) -> Tick {
         // The clock was set back since the tick was computed, so the tick is still to come.
         false => Vec::new(),
     };
-    Tick {
+    ScheduleTick {
         name: row.name.clone(),
         revision: row.revision,
         next_ms,

@@ -5,7 +5,9 @@ use tokio::time::timeout;
 use super::long_load::with_snapshots;
 use raft::testing::cables::Line;
 use raft::testing::cluster::{Cluster, SOON, entry};
-use state::command::{Command, Create, NewTask};
+use state::commands::Command;
+use state::legacy::LegacyCreate;
+use state::model::NewTask;
 use state::testing::{name, task};
 use storage::types::EntryBytes;
 
@@ -16,11 +18,11 @@ const ENTRY_BYTES: usize = 60 << 10;
 /// Returns a large entry that changes nothing if it is repeated, so that the state stays small.
 fn large() -> EntryBytes {
     let payload = vec![7; ENTRY_BYTES];
-    entry(Command::Create(Create {
+    entry(Command::Create(LegacyCreate {
         namespace: name("ns"),
         queue: name("q"),
         tasks: vec![NewTask {
-            payload_hash: state::hash::of_payload(&payload),
+            payload_hash: state::model::payload_hash(&payload),
             payload: payload.into(),
             ..task("large")
         }],

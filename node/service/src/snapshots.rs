@@ -196,7 +196,7 @@ impl Job {
         };
         let newest = self.store.snapshots().newest();
         let state_bytes = newest.map_or(0, |newest| newest.bytes);
-        let now = |state: &State| (state.payload_bytes(), state.snapshot_bytes_about());
+        let now = |state: &State| (state.payload_bytes(), state.estimated_snapshot_bytes());
         let (payload_bytes, now_bytes) = self.store.read(now);
         let is_short = !disk.has_space_for(payload_bytes);
         due(self.behind_bytes(), state_bytes, disk.usable_bytes)

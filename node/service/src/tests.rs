@@ -20,15 +20,13 @@ use raft::consensus::Consensus;
 use raft::testing::cluster::{Above, ClusterOf, id};
 use raft::transport::peers::Peers;
 use raft::transport::wire::Facts;
-use state::command::{
-    Act, Action, Claim, Claimed, Command, Create, CreateTasks, Filter, Lease, NewTask, Outcome,
-    Rejection, Selection, Settle, SettleAction, Target,
+use state::commands::{
+    Acquire, Action, Claim, Claimed, Command, Effect, ExtendLease, HeldLease, Lease, Outcome,
+    Settle, SettleAction, Target, TaskAction, TaskFilter,
 };
-use state::id::{Key, Name, TaskId, Token};
-use state::record::command::{Effect, Held};
-use state::record::effects::{Acquire, ExtendLease};
-use state::task::read::Page;
-use state::task::show::Shown;
+use state::legacy::LegacyCreate;
+use state::model::{CreateTasks, Key, Name, NewTask, Rejection, TaskId, TaskView, Token};
+use state::query::{Selection, TaskPage};
 use state::testing::creation;
 use state::testing::records::write;
 use storage::store::Store;
@@ -67,10 +65,10 @@ pub fn create_with(ids: &[String], lease_ms: u64, payload: &[u8]) -> Command {
         not_before_ms: 0,
         lease_ms,
         attempts_max: 3,
-        payload_hash: state::hash::of_payload(payload),
+        payload_hash: state::model::payload_hash(payload),
         payload: Bytes::copy_from_slice(payload),
     };
-    Command::Create(Create {
+    Command::Create(LegacyCreate {
         namespace: name("n"),
         queue: name("q"),
         tasks: ids.iter().map(task).collect(),
@@ -108,7 +106,7 @@ fn complete(id: &str, token: Token) -> Request {
     Request::Write(Command::Settle(vec![Settle { lease, action }]))
 }
 
-fn tasks(answer: Answer) -> Vec<Claimed<Shown>> {
+fn tasks(answer: Answer) -> Vec<Claimed<TaskView>> {
     match answer {
         Ok(Response::Claimed(tasks)) => tasks,
         other => panic!("{other:?}"),
@@ -375,8 +373,8 @@ async fn a_claim_sent_again_to_the_next_leader_gets_the_same_tasks() {
     cluster.stop(first).await;
     let second = cluster.serving_leader().await;
     let after = tasks(cluster.ask(cluster.follower(second), claim("c", 0)).await);
-    let held = |tasks: &[Claimed<Shown>]| -> Vec<_> {
-        let of = |claimed: &Claimed<Shown>| (claimed.task.task.id.clone(), claimed.token);
+    let held = |tasks: &[Claimed<TaskView>]| -> Vec<_> {
+        let of = |claimed: &Claimed<TaskView>| (claimed.task.task.id.clone(), claimed.token);
         tasks.iter().map(of).collect()
     };
     assert_eq!(held(&before), held(&after));
@@ -502,7 +500,7 @@ async fn a_page_of_many_large_tasks_passes_through_a_follower() {
             with_payload: true,
         };
         let follower = cluster.follower(leader);
-        let page: Page = match cluster.ask(follower, Request::List(list)).await {
+        let page: TaskPage = match cluster.ask(follower, Request::List(list)).await {
             Ok(Response::Page(page)) => page,
             other => panic!("{:?}", other.err()),
         };
@@ -670,7 +668,7 @@ async fn a_wait_for_the_end_of_a_task_that_was_deleted_meanwhile_ends_at_once() 
     cluster.ask(leader, create("a")).await.unwrap();
     let read = |state: &state::State| state.get(&name("n"), &TaskId::parse("a").unwrap());
     let seen = cluster.member(leader).store.read(read).unwrap();
-    let delete = Command::Act(Act {
+    let delete = Command::Act(TaskAction {
         namespace: name("n"),
         target: Target::Ids(vec![TaskId::parse("a").unwrap()]),
         action: Action::Delete,
@@ -730,7 +728,7 @@ async fn an_acquire_that_is_sent_again_is_told_what_is_left_of_the_lease() {
         LEASE_MS > sooner && sooner > later && later > 0,
         "{sooner} {later}"
     );
-    let held = Held::Record {
+    let held = HeldLease::Record {
         key,
         token: Token(token),
     };
@@ -779,7 +777,7 @@ async fn an_action_on_many_tasks_that_ends_early_says_how_many_it_has_changed() 
         let create = Request::Write(create_with(ids, 60_000, b""));
         cluster.ask(leader, create).await.unwrap();
     }
-    let filter = Filter {
+    let filter = TaskFilter {
         queue: name("q"),
         selection: Selection::default(),
         kind: String::new(),
@@ -787,7 +785,7 @@ async fn an_action_on_many_tasks_that_ends_early_says_how_many_it_has_changed() 
         finished_before_ms: 0,
         after_seq: 0,
     };
-    let cancel = Command::Act(Act {
+    let cancel = Command::Act(TaskAction {
         namespace: name("n"),
         target: Target::Filter(filter),
         action: Action::Cancel,
@@ -850,7 +848,7 @@ async fn a_follower_answers_as_its_leader_does_at_every_level() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.serving_leader().await;
     let follower = cluster.follower(leader);
-    for level in 1..=state::FEATURE_LEVEL {
+    for level in 1..=state::model::FEATURE_LEVEL {
         let raise = Request::Write(Command::SetLevel(level));
         cluster.ask(leader, raise).await.unwrap();
         let id = format!("t{level}");
@@ -903,7 +901,7 @@ async fn a_member_that_has_not_applied_its_log_never_reports_a_feature_as_inacti
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_interrupted_queue_delete_keeps_the_pause_and_the_limits() {
-    use state::command::{RulesChange, SetRules};
+    use state::commands::{ConfigureQueue, SettingsChange};
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
     let settings = v1::QueueRules {
@@ -912,7 +910,7 @@ async fn an_interrupted_queue_delete_keeps_the_pause_and_the_limits() {
     };
     let set = |change| {
         let (namespace, queue) = (name("n"), name("q"));
-        Command::SetRules(SetRules {
+        Command::ConfigureQueue(ConfigureQueue {
             namespace,
             queue,
             change,
@@ -925,9 +923,9 @@ async fn an_interrupted_queue_delete_keeps_the_pause_and_the_limits() {
         .chunks(BATCH_ITEMS_MAX)
         .map(|ids| create_with(ids, 1_000, b""));
     let setup = [
-        Command::SetLevel(state::FEATURE_LEVEL),
-        set(RulesChange::Rules(state::encoded::Encoded(settings))),
-        set(RulesChange::Paused(true)),
+        Command::SetLevel(state::model::FEATURE_LEVEL),
+        set(SettingsChange::Settings(state::model::Encoded(settings))),
+        set(SettingsChange::Paused(true)),
     ];
     for command in setup.into_iter().chain(creates) {
         cluster.ask(leader, Request::Write(command)).await.unwrap();

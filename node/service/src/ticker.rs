@@ -7,8 +7,8 @@ use std::time::Duration;
 use super::clock::Clock;
 use super::proposer::Proposer;
 use raft::consensus::{Consensus, Role};
-use state::clocks::{LeaseTime, WallTime};
-use state::command::Command;
+use state::commands::Command;
+use state::model::{LeaseTime, WallTime};
 use storage::store::Store;
 
 /// Shortest pause between two ticks, so that many deadlines share one entry.

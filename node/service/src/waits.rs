@@ -26,11 +26,9 @@ use super::{Miss, unavailable};
 use limits::{PAGE_SIZE_MAX, WAITERS_BYTES_MAX, WAITERS_MAX, WRITE_BYTES_MAX};
 use raft::consensus::{Consensus, Role};
 use raft::transport::peers::{Awaiting, Peers};
-use state::access::Caller;
-use state::command::Rejection;
-use state::id::Key;
-use state::record::command::{Changes, Verdict, Write};
-use state::task::show::Shown;
+use state::commands::{Write, WriteForecast};
+use state::model::{Caller, Key, Rejection, TaskView};
+use state::query::RecordChanges;
 use storage::store::Store;
 
 /// Time without a leader after which all waits end. An election takes less.
@@ -122,7 +120,7 @@ impl Waits {
         ask: &ChangesAfter,
         by: Option<&Caller>,
         until: Instant,
-    ) -> Result<Changes, Error> {
+    ) -> Result<RecordChanges, Error> {
         let topic = self.prefixes.join(&ask.namespace, &ask.prefix);
         let mut place = None;
         loop {
@@ -133,7 +131,7 @@ impl Waits {
                 let after_key = ask.after_key.as_ref().map(Key::as_str);
                 let (namespace, place) = (&ask.namespace, (ask.after_revision, after_key));
                 let (changes_max, bytes_max) = (PAGE_SIZE_MAX, WRITE_BYTES_MAX);
-                let wanted = state.keys_for(by, namespace, &ask.prefix);
+                let wanted = state.readable_keys(by, namespace, &ask.prefix);
                 let wanted =
                     wanted.map_err(|denial| Error::Rejected(Rejection::NotAllowed(denial)))?;
                 let changes = state.changes_of(namespace, &wanted, place, changes_max, bytes_max);
@@ -154,12 +152,12 @@ impl Waits {
     }
 
     /// Returns once this member has applied the end of a task, or its deletion, and at `until` at the latest.
-    pub async fn finished(&self, shown: &Shown, until: Instant) -> Result<(), Error> {
+    pub async fn finished(&self, shown: &TaskView, until: Instant) -> Result<(), Error> {
         let topic = self.tasks.join(shown.seq);
         let finished = topic.notified();
         let mut finished = std::pin::pin!(finished);
         finished.as_mut().enable();
-        let is_over = self.state.read(|state| match state.get_again(shown.seq) {
+        let is_over = self.state.read(|state| match state.get_by_seq(shown.seq) {
             Some(now) => now.task.finished_ms > 0,
             // The task was deleted, unless this member has yet to apply its creation.
             None => state.revision() >= shown.task.revision,
@@ -193,8 +191,8 @@ impl Waits {
         let mut entered = self.lines.enter(number, &write.namespace, &records);
         drop(before);
         // Registered before this look, so that no change is missed.
-        let now = self.state.read(|state| state.write_would(write));
-        if now != Verdict::Waits(records) {
+        let now = self.state.read(|state| state.forecast_write(write));
+        if now != WriteForecast::Waits(records) {
             return Ok(None);
         }
         tokio::select! {

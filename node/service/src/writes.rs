@@ -12,13 +12,11 @@ use super::request::{Error, Response};
 use super::{Miss, Service};
 use raft::consensus::ProposeError;
 use state::State;
-use state::access::Caller;
-use state::command::{
-    Act, Action, Claim, Command, Filter, Outcome, Rejection, RulesChange, Selection, SetRules,
-    Target, TaskState,
+use state::commands::{
+    Action, Claim, Command, ConfigureQueue, Outcome, SettingsChange, Target, TaskAction, TaskFilter,
 };
-use state::encoded::Encoded;
-use state::id::Name;
+use state::model::{Caller, Encoded, Name, Rejection, TaskState};
+use state::query::Selection;
 
 /// Time that must be left to commit a command once its turn has come.
 const COMMIT_MARGIN: Duration = Duration::from_secs(1);
@@ -92,7 +90,7 @@ impl Service {
     /// is nearly over, or a later entry is refused or lost, the answer says that there are more.
     pub(super) async fn act(
         &self,
-        mut act: Act,
+        mut act: TaskAction,
         by: Option<&Caller>,
         deadline: Instant,
     ) -> Result<Outcome, Miss> {
@@ -138,7 +136,7 @@ impl Service {
             let in_use = Rejection::QueueInUse { queue, tasks };
             return Err(Miss::Final(Error::Rejected(in_use)));
         }
-        let filter = Filter {
+        let filter = TaskFilter {
             queue: queue.clone(),
             selection: match with_tasks {
                 true => Selection::default(),
@@ -149,7 +147,7 @@ impl Service {
             finished_before_ms: 0,
             after_seq: 0,
         };
-        let delete = Act {
+        let delete = TaskAction {
             namespace: namespace.clone(),
             target: Target::Filter(filter),
             action: Action::Delete,
@@ -168,15 +166,18 @@ impl Service {
             return Ok(Outcome::Queue(Ok(Encoded(left))));
         }
         let set = |change| {
-            Command::SetRules(SetRules {
+            Command::ConfigureQueue(ConfigureQueue {
                 namespace: namespace.clone(),
                 queue: queue.clone(),
                 change,
             })
         };
-        let no_rules = set(RulesChange::Rules(Encoded::default()));
+        let no_rules = set(SettingsChange::Settings(Encoded::default()));
         match self.write(&no_rules, deadline).await? {
-            Outcome::Queue(Ok(_)) => self.write(&set(RulesChange::Paused(false)), deadline).await,
+            Outcome::Queue(Ok(_)) => {
+                self.write(&set(SettingsChange::Paused(false)), deadline)
+                    .await
+            }
             rejected => Ok(rejected),
         }
     }
@@ -205,7 +206,7 @@ impl Service {
             self.confirm(deadline).await?;
         }
         let tasks: Vec<_> = self.state.read(|state| {
-            let shown = granted.tasks().filter_map(|one| state.show_claimed(one));
+            let shown = granted.tasks().filter_map(|one| state.view_claimed(one));
             shown.collect()
         });
         // `granted` keeps the tasks until their payloads are read: if the caller disconnects before that,

@@ -2,9 +2,8 @@
 //! so that one entry holds both.
 
 use super::QueueKey;
-use state::command::{Command, NewTask};
-use state::id::Name;
-use state::record::command::Effect;
+use state::commands::{Command, Effect};
+use state::model::{Name, NewTask};
 
 /// Returns for each queue how many tasks of the command will be available as soon as they are created.
 pub fn brought_by(command: &Command) -> Vec<(QueueKey, u64)> {

@@ -8,8 +8,8 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::proposer::Proposer;
-use state::command::{Claim, Claimed, Command, Lease, Settle, SettleAction};
-use state::id::Name;
+use state::commands::{Claim, Claimed, Command, Lease, Settle, SettleAction};
+use state::model::Name;
 
 /// A namespace and the id of a claim in it.
 pub type ClaimKey = (Name, String);

@@ -2,10 +2,9 @@
 
 use super::*;
 use crate::golden::{acquired, task};
-use state::command::Claimed;
-use state::id::Token;
-use state::task::carried::Carried;
-use state::task::read::Page;
+use state::commands::Claimed;
+use state::model::{Carried, Token};
+use state::query::TaskPage;
 
 /// Checks that an answer has this old form at a level, and that it is read back from it.
 fn is_translated(new: Response, level: u32, old: Response) {
@@ -66,7 +65,7 @@ fn a_task_has_its_old_forms_below_level_5() {
     assert_eq!(at_level(grouped.clone(), 2), first, "nothing later");
     is_translated(grouped, 3, more(first, rest.clone()));
 
-    let page = Page {
+    let page = TaskPage {
         tasks: vec![shown(&rest)],
         next_after_seq: 1,
         revision: 2,

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::mpsc;
 
-use state::id::{Key, Name};
+use state::model::{Key, Name};
 use storage::store::Store;
 
 type Record = (Name, Key);

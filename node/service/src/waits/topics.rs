@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::Notify;
 
-use state::id::{Key, Name};
+use state::model::{Key, Name};
 
 type All<K> = Arc<Mutex<BTreeMap<K, Arc<Notify>>>>;
 
