@@ -22,9 +22,9 @@ pub(crate) const FIELDS_MAX: usize = 1 << 17;
 
 /// The codec that the generated code uses.
 #[derive(Debug, Default)]
-pub struct Bounded<T, U>(PhantomData<(T, U)>);
+pub struct BoundedCodec<T, U>(PhantomData<(T, U)>);
 
-impl<T, U> Codec for Bounded<T, U>
+impl<T, U> Codec for BoundedCodec<T, U>
 where
     T: Message + Send + 'static,
     U: Message + Default + Send + 'static,
@@ -76,17 +76,4 @@ pub(crate) fn has_too_many_fields(mut message: &[u8]) -> bool {
         skip_field(wire_type, tag, &mut message, DecodeContext::default()).ok()
     };
     (0..=FIELDS_MAX).all(|_| skip().is_some())
-}
-
-/// Reads a list that must not be empty if it is there: an empty one could be taken for everything or for nothing.
-pub(crate) fn some<'de, T, D>(from: D) -> Result<Vec<T>, D::Error>
-where
-    T: serde::Deserialize<'de>,
-    D: serde::Deserializer<'de>,
-{
-    let items: Vec<T> = serde::Deserialize::deserialize(from)?;
-    match items.is_empty() {
-        true => Err(serde::de::Error::custom("must not be an empty list")),
-        false => Ok(items),
-    }
 }

@@ -3,15 +3,14 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use prost::Message;
+pub use taskstore_proto::{
+    STREAM_CALLS_MAX as CALLS_MAX, STREAM_REQUEST_BYTES_MAX as REQUEST_BYTES_MAX,
+};
 
 use crate::codec::{FIELDS_MAX, has_too_many_fields};
 
 /// The path of the only method of `Calls`.
 pub const PATH: &str = "/taskstore.v1.Calls/Make";
-/// Largest request that may travel on a stream of calls, in bytes. Other calls would wait too long behind a larger one.
-pub const REQUEST_BYTES_MAX: usize = 256 << 10;
-/// How many calls of one stream may wait for their answers at a time.
-pub const CALLS_MAX: usize = 1_024;
 
 pub const HEAD_BYTES: usize = 5;
 

@@ -45,8 +45,9 @@ pub use error::CallError;
 pub use lock::Lock;
 pub use method::{Method, Paged};
 pub use records::{Record, Records};
+pub use taskstore_proto::{DESCRIPTORS, ERROR_BYTES_MAX};
 pub use watch::{Change, Watch, Watched};
-pub use worker::{ERROR_BYTES_MAX, Failure, Worker};
+pub use worker::{Failure, Worker};
 pub use write::Write;
 
 /// Carries an incarnation. On an answer of the client port it is that of the answering member. On a request
@@ -56,9 +57,6 @@ pub const INCARNATION_HEADER: &str = "taskstore-incarnation";
 
 /// Carries the id of the store on the answer to a stream of calls.
 pub const STORE_HEADER: &str = "taskstore-store";
-
-/// The descriptors of the protocol, comments included, as an encoded `google.protobuf.FileDescriptorSet`.
-pub const DESCRIPTORS: &[u8] = include_bytes!("v1.descriptors");
 
 #[allow(missing_docs, clippy::all)]
 #[rustfmt::skip]
@@ -71,6 +69,6 @@ fn locked<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// Compiles the programs on the pages about tasks and records as doctests.
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/tasks.md")]
-#[doc = include_str!("../../../docs/records.md")]
+#[doc = include_str!("../../../../docs/tasks.md")]
+#[doc = include_str!("../../../../docs/records.md")]
 struct Pages;

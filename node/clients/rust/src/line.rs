@@ -16,7 +16,7 @@ use tonic::metadata::MetadataMap;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tonic::{Request, Status};
 
-use crate::codec::Bounded;
+use crate::codec::BoundedCodec;
 use crate::direct::Toward;
 use crate::endpoints::{Endpoints, Trust, host_and_port};
 use crate::error::CallError;
@@ -188,7 +188,7 @@ impl Line {
         let ready = to.ready().await;
         ready.map_err(|error| Status::from_error(error.into()))?;
         let path = PathAndQuery::from_static(Q::PATH);
-        let codec = Bounded::<Q, Q::Answer>::default();
+        let codec = BoundedCodec::<Q, Q::Answer>::default();
         let answered = to.unary(request, path, codec).await;
         let metadata = match &answered {
             Ok(answer) => answer.metadata(),

@@ -13,15 +13,13 @@ use tonic::Code;
 use crate::client::TaskStoreClient;
 use crate::error::{CallError, Verdict};
 use crate::lease::Given;
-use crate::v1;
+use crate::{ERROR_BYTES_MAX, v1};
 
 /// Pause after a claim that failed for good, for example because of a refused queue name, and after a claim
 /// without a wait that found nothing.
 const CLAIM_REST: Duration = Duration::from_secs(1);
 /// Limits the tasks of one claim; the next claim fetches more.
 const CLAIM_TASKS_MAX: usize = v1::bounds::CLAIM_TASKS_MAX as usize;
-/// The longest error text that the store accepts for a failed task.
-pub const ERROR_BYTES_MAX: usize = 4_096;
 
 #[derive(Debug, Clone)]
 pub struct Worker {

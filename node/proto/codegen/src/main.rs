@@ -1,4 +1,4 @@
-//! Writes the code of the protocol: `cargo program --bin protogen`.
+//! Regenerates all code derived from the `.proto` files: `cargo program --bin protogen`.
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     for (path, content) in protogen::files()? {

@@ -1,20 +1,20 @@
-//! Writes the types and constants of the client for Python, formatted as ruff wants them.
+//! Generates the Python client's types and constants, already formatted for ruff.
 //!
-//! A field of milliseconds loses its `ms`. It becomes a `datetime` if its comment begins with `MOMENT`, and seconds
-//! otherwise.
+//! A field in milliseconds drops the `ms` from its name. It becomes a `datetime` if its comment timestamps with
+//! `TIMESTAMP`, and a duration in seconds otherwise.
 
 use protox::prost_reflect::{DescriptorPool, FieldDescriptor, Kind};
 
-use crate::bounds;
-use crate::schema::{about, is_token};
+use crate::limits;
+use crate::schema::{description, is_token};
 
-const MOMENT: &str = "Unix time in milliseconds";
-/// Width of a line of documentation, which leaves room for its indent and its quotes.
+const TIMESTAMP: &str = "Unix time in milliseconds";
+/// Docstring line width, excluding indent and quotes.
 const WIDTH: usize = 100;
-/// Fields of a new task that the client fills by itself.
-const NO_OPTIONS: [&str; 3] = ["payload", "traceparent", "tracestate"];
-/// Fields of a new task that the tasks of a schedule cannot have.
-const OF_ONE_TASK: [&str; 4] = ["id", "not_before_ms", "parent", "start_by_ms"];
+/// `NewTask` fields that the client sets itself.
+const SET_BY_CLIENT: [&str; 3] = ["payload", "traceparent", "tracestate"];
+/// `NewTask` fields that a schedule cannot set.
+const NOT_IN_SCHEDULES: [&str; 4] = ["id", "not_before_ms", "parent", "start_by_ms"];
 
 const IMPORTS: &str = "
 from __future__ import annotations
@@ -32,108 +32,110 @@ if TYPE_CHECKING:
     from typing_extensions import Self
 ";
 
-/// Returns the bounds, and the fields of the options that are times.
+/// Returns the field limits, and the protocol field behind each duration and timestamp option.
 pub fn constants(pool: &DescriptorPool) -> String {
-    let (mut lengths, mut starts) = (String::new(), String::new());
+    let (mut durations, mut timestamps) = (String::new(), String::new());
     for field in [fields(pool, "NewTask"), fields(pool, "QueueRules")].concat() {
         let entry = format!("    {:?}: {:?},\n", option(&field).0, field.name());
-        if is_moment(&field) {
-            starts += &entry;
+        if is_timestamp(&field) {
+            timestamps += &entry;
         } else if plain_name(&field) != field.name() {
-            lengths += &entry;
+            durations += &entry;
         }
     }
-    let bounds = bounds::all(pool).map(|bound| format!("{} = {}\n", bound.name, bound.max));
+    let limits = limits::all(pool).map(|limit| format!("{} = {}\n", limit.name, limit.max));
     format!(
         r#"
 {}
 LENGTHS = {{
-{lengths}}}
-"""Options that are lengths of time, with the fields that have their milliseconds."""
+{durations}}}
+"""Maps each duration option to its protocol field, which is in milliseconds."""
 STARTS = {{
-{starts}}}
-"""Options that are a moment or a delay, with the fields that have their Unix time in milliseconds."""
+{timestamps}}}
+"""Maps each option that takes a time or a delay to its protocol field, which is Unix time in milliseconds."""
 "#,
-        bounds.collect::<String>()
+        limits.collect::<String>()
     )
 }
 
 pub fn types(pool: &DescriptorPool) -> String {
     let mut options = fields(pool, "NewTask");
-    options.retain(|field| !NO_OPTIONS.contains(&field.name()));
-    let is_of_one = |field: &FieldDescriptor| OF_ONE_TASK.contains(&field.name());
-    let (of_one, of_all): (Vec<_>, Vec<_>) = options.into_iter().partition(is_of_one);
-    let as_it_is = |field: &FieldDescriptor| (field.name().to_owned(), in_json(field).0);
+    options.retain(|field| !SET_BY_CLIENT.contains(&field.name()));
+    let is_task_only = |field: &FieldDescriptor| NOT_IN_SCHEDULES.contains(&field.name());
+    let (task_only, shared): (Vec<_>, Vec<_>) = options.into_iter().partition(is_task_only);
+    let unchanged = |field: &FieldDescriptor| (field.name().to_owned(), json_type(field).0);
     [
         IMPORTS.to_owned(),
         class(
             "class ScheduleOptions(TypedDict, total=False)",
-            "Options of each task that a schedule creates. The store has a default for each.",
-            members(&of_all, option),
+            "Options for the tasks that a schedule creates. All are optional.",
+            attributes(&shared, option),
         ),
         class(
             "class TaskOptions(ScheduleOptions, total=False)",
-            "Options of a new task. The store has a default for each. A time may be given as seconds from now.",
-            members(&of_one, option),
+            "Options for a new task. All are optional. A time can also be given as seconds from now.",
+            attributes(&task_only, option),
         ),
         class(
             "class QueueRules(TypedDict, total=False)",
-            "What a queue does with its tasks. The value 0 stands for the store's default.",
-            members(&fields(pool, "QueueRules"), option),
+            "Queue settings. 0 selects the default.",
+            attributes(&fields(pool, "QueueRules"), option),
         ),
         class(
             "class QueueStats(TypedDict)",
-            "How many tasks of a queue are in each state, and what has happened since the queue exists.",
-            members(&fields(pool, "QueueStatsResponse"), as_it_is),
+            "A queue's task counts by state, and its totals since it was created.",
+            attributes(&fields(pool, "QueueStatsResponse"), unchanged),
         ),
-        answer(pool, "Task", ""),
-        answer(pool, "Record", "frozen=True, "),
+        dataclass(pool, "Task", ""),
+        dataclass(pool, "Record", "frozen=True, "),
     ]
     .join("\n\n")
 }
 
-/// Returns the dataclass of a message in answers. A class by hand derives from it.
-fn answer(pool: &DescriptorPool, message: &str, frozen: &str) -> String {
+/// Returns the dataclass for a response message. A handwritten class extends it.
+fn dataclass(pool: &DescriptorPool, message: &str, frozen: &str) -> String {
     let fields = fields(pool, message);
-    let mut body = members(&fields, |field| (plain_name(field), in_answer(field).0));
+    let mut body = attributes(&fields, |field| {
+        (plain_name(field), dataclass_field(field).0)
+    });
     body += r#"
     @classmethod
     def read(cls, body: Mapping[str, Any]) -> Self:
-        """Read the JSON form. A store of an earlier version lacks some fields, and a later one has more."""
+        """Parse the JSON form. Missing fields get their defaults, and unknown fields are ignored."""
         get = body.get
         return cls(
 "#;
     for field in &fields {
-        let (name, read) = (plain_name(field), in_answer(field).1);
+        let (name, read) = (plain_name(field), dataclass_field(field).1);
         body += &format!("            {name}={read},\n");
     }
     class(
         &format!("@dataclass({frozen}slots=True, kw_only=True)\nclass {message}Fields"),
-        &format!("The fields of `{message}` in the protocol. Lengths of time are seconds."),
+        &format!("The fields of the `{message}` message. Durations are in seconds."),
         body + "        )\n",
     )
 }
 
-/// Returns the type that a field has in JSON, and its value where it is absent.
-fn in_json(field: &FieldDescriptor) -> (String, &'static str) {
-    let (hint, absent) = match field.kind() {
+/// Returns the type hint and default of a field's JSON value.
+fn json_type(field: &FieldDescriptor) -> (String, &'static str) {
+    let (hint, default) = match field.kind() {
         Kind::String | Kind::Enum(_) | Kind::Bytes => ("str", "\"\""),
         Kind::Bool => ("bool", "False"),
         Kind::Uint32 | Kind::Uint64 | Kind::Sint64 => ("int", "0"),
         Kind::Message(inner) if inner.name() == "TaskError" => ("FailedAttempt", "None"),
-        other => panic!("{other:?} has no form in Python yet"),
+        other => panic!("{other:?} has no Python type yet"),
     };
     match field.is_list() {
         true => (format!("list[{hint}]"), "[]"),
-        false => (hint.to_owned(), absent),
+        false => (hint.to_owned(), default),
     }
 }
 
-/// Returns the type and the default of a field in an answer, and the expression that reads the field from JSON.
-fn in_answer(field: &FieldDescriptor) -> (String, String) {
-    let (hint, absent) = in_json(field);
-    let json = format!("get({:?}, {absent})", field.name());
-    let same = format!("{hint} = {absent}").replace("[]", "field(default_factory=list)");
+/// Returns a dataclass field's `hint = default`, and the expression that parses it from JSON.
+fn dataclass_field(field: &FieldDescriptor) -> (String, String) {
+    let (hint, default) = json_type(field);
+    let json = format!("get({:?}, {default})", field.name());
+    let same = format!("{hint} = {default}").replace("[]", "field(default_factory=list)");
     let content_type = field.parent_message().get_field_by_name("content_type");
     let (declared, read) = match field.kind() {
         Kind::Bytes if content_type.is_some() => {
@@ -143,26 +145,26 @@ fn in_answer(field: &FieldDescriptor) -> (String, String) {
         Kind::Bytes => ("bytes = b\"\"", format!("b64decode({json})")),
         Kind::Message(_) => (&*same, format!("failed_attempts({json})")),
         _ if is_token(field) => (&*same, format!("int({json})")),
-        _ if is_moment(field) => ("datetime | None = None", format!("moment({json})")),
+        _ if is_timestamp(field) => ("datetime | None = None", format!("moment({json})")),
         _ if plain_name(field) != field.name() => ("float = 0.0", format!("{json} / 1_000")),
         _ => (&*same, json),
     };
     (declared.to_owned(), read)
 }
 
-/// Returns the name and the type of the option for a field.
+/// Returns the name and type hint of the keyword argument for a field.
 fn option(field: &FieldDescriptor) -> (String, String) {
     let name = plain_name(field).replace("not_before", "start");
     match name == field.name() {
-        true => (name, in_json(field).0),
-        false if is_moment(field) => (name, "datetime | Seconds".to_owned()),
+        true => (name, json_type(field).0),
+        false if is_timestamp(field) => (name, "datetime | Seconds".to_owned()),
         false => (name, "Seconds".to_owned()),
     }
 }
 
 fn fields(pool: &DescriptorPool, message: &str) -> Vec<FieldDescriptor> {
     let found = pool.get_message_by_name(&format!("taskstore.v1.{message}"));
-    found.expect("a message of the protocol").fields().collect()
+    found.expect("the message exists").fields().collect()
 }
 
 fn plain_name(field: &FieldDescriptor) -> String {
@@ -170,34 +172,34 @@ fn plain_name(field: &FieldDescriptor) -> String {
     words.collect::<Vec<_>>().join("_")
 }
 
-fn is_moment(field: &FieldDescriptor) -> bool {
-    about(field.parent_file(), field.path()).starts_with(MOMENT)
+fn is_timestamp(field: &FieldDescriptor) -> bool {
+    description(field).starts_with(TIMESTAMP)
 }
 
-fn class(head: &str, about: &str, body: String) -> String {
-    format!("{head}:\n    \"\"\"{about}\"\"\"\n\n{body}")
+fn class(head: &str, doc: &str, body: String) -> String {
+    format!("{head}:\n    \"\"\"{doc}\"\"\"\n\n{body}")
 }
 
-/// Returns the members of a class with their documentation. `declare` gives the name and the type of each.
-fn members(
+/// Returns class attributes with their docstrings. `declare` gives the name and type hint of each.
+fn attributes(
     fields: &[FieldDescriptor],
     declare: fn(&FieldDescriptor) -> (String, String),
 ) -> String {
-    let member = |field| {
+    let attribute = |field| {
         let (name, hint) = declare(field);
-        format!("    {name}: {hint}\n{}", documentation(field))
+        format!("    {name}: {hint}\n{}", docstring(field))
     };
-    fields.iter().map(member).collect()
+    fields.iter().map(attribute).collect()
 }
 
-fn documentation(field: &FieldDescriptor) -> String {
-    let mut about = about(field.parent_file(), field.path());
-    if is_moment(field) {
-        about = about.replace(MOMENT, "The time");
-        about = about.replace("0 means", "no time means");
+fn docstring(field: &FieldDescriptor) -> String {
+    let mut doc = description(field);
+    if is_timestamp(field) {
+        doc = doc.replace(TIMESTAMP, "Time");
+        doc = doc.replace("0 means", "unset means");
     }
     let mut lines: Vec<String> = Vec::new();
-    for word in about.split_whitespace() {
+    for word in doc.split_whitespace() {
         match lines.last_mut() {
             Some(line) if line.len() + word.len() < WIDTH => *line += &format!(" {word}"),
             _ => lines.push(word.to_owned()),

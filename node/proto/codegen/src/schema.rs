@@ -1,39 +1,52 @@
-//! Questions about the compiled `.proto` files that all generators share.
+//! Descriptor queries shared by all generators.
 
 use protox::prost_reflect::prost_types::method_options::IdempotencyLevel;
 use protox::prost_reflect::{
     DescriptorPool, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, MethodDescriptor,
 };
 
-/// The files whose services HTTP with JSON does not have: the admin port, and the stream of calls.
-const FILES_OF_GRPC: [&str; 2] = ["taskstore/v1/admin.proto", "taskstore/v1/calls.proto"];
+use crate::limits;
 
-/// Returns the messages that both gRPC and JSON have.
-pub fn messages(pool: &DescriptorPool) -> impl Iterator<Item = MessageDescriptor> {
-    let all = pool.all_messages();
-    all.filter(|message| !FILES_OF_GRPC.contains(&message.parent_file().name()))
+pub const PACKAGE: &str = "taskstore.v1";
+/// Files whose services have no HTTP/JSON form.
+const GRPC_ONLY: [&str; 2] = ["taskstore/v1/admin.proto", "taskstore/v1/calls.proto"];
+
+fn has_json_form(file: FileDescriptor) -> bool {
+    file.package_name() == PACKAGE && !GRPC_ONLY.contains(&file.name())
 }
 
-/// Returns the methods that both gRPC and JSON have.
+/// Returns the messages that exist in both gRPC and JSON.
+pub fn messages(pool: &DescriptorPool) -> impl Iterator<Item = MessageDescriptor> {
+    pool.all_messages()
+        .filter(|message| has_json_form(message.parent_file()) && message.name() != "FieldLimit")
+}
+
+/// Returns the fields of all [`messages`].
+pub fn fields(pool: &DescriptorPool) -> impl Iterator<Item = FieldDescriptor> {
+    messages(pool).flat_map(|message| message.fields().collect::<Vec<_>>())
+}
+
+/// Returns the methods that exist in both gRPC and JSON.
 pub fn methods(pool: &DescriptorPool) -> impl Iterator<Item = MethodDescriptor> {
     pool.services()
-        .filter(|service| !FILES_OF_GRPC.contains(&service.parent_file().name()))
+        .filter(|service| has_json_form(service.parent_file()))
         .flat_map(|service| service.methods().collect::<Vec<_>>())
 }
 
-/// Returns the comment above a part of a file and the comment behind it, each as one line.
-pub fn comments(file: FileDescriptor, path: &[i32]) -> [String; 2] {
+/// Returns the comment above a declaration, as one line.
+pub fn comment(file: FileDescriptor, path: &[i32]) -> String {
     let info = &file.file_descriptor_proto().source_code_info;
-    let mut places = info.iter().flat_map(|info| &info.location);
-    let place = places.find(|place| place.path == path);
-    let place = place.cloned().unwrap_or_default();
-    [place.leading_comments(), place.trailing_comments()]
-        .map(|text| text.split_whitespace().collect::<Vec<_>>().join(" "))
+    let mut locations = info.iter().flat_map(|info| &info.location);
+    let location = locations.find(|location| location.path == path);
+    let text = location.map_or("", |location| location.leading_comments());
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// Returns both comments of a part of a file as one text.
-pub fn about(file: FileDescriptor, path: &[i32]) -> String {
-    comments(file, path).join(" ").trim().to_owned()
+/// Returns a field's comment, followed by its limit in words.
+pub fn description(field: &FieldDescriptor) -> String {
+    let comment = comment(field.parent_file(), field.path());
+    let limit = limits::describe(field).unwrap_or_default();
+    format!("{comment} {limit}").trim().to_owned()
 }
 
 pub fn is_read(method: &MethodDescriptor) -> bool {
@@ -41,15 +54,15 @@ pub fn is_read(method: &MethodDescriptor) -> bool {
     options.is_some_and(|options| options.idempotency_level() == IdempotencyLevel::NoSideEffects)
 }
 
-/// Returns whether JSON holds the number of a field as text.
+/// Returns whether the field is a token or revision. JSON has these as strings, which JavaScript cannot round.
 pub fn is_token(field: &FieldDescriptor) -> bool {
     let name = field.name();
     field.kind() == Kind::Uint64 && (name.ends_with("token") || name.ends_with("revision"))
 }
 
-/// Returns whether the field is one of a `oneof`. The compiler makes such a group for each `optional` field, too.
-pub fn is_of_choice(field: &FieldDescriptor) -> bool {
+/// Returns whether the field is in a declared `oneof`, as opposed to the synthetic one of an `optional` field.
+pub fn is_in_oneof(field: &FieldDescriptor) -> bool {
     field
         .containing_oneof()
-        .is_some_and(|of| !of.is_synthetic())
+        .is_some_and(|oneof| !oneof.is_synthetic())
 }

@@ -1,13 +1,13 @@
-//! Writes the table of messages and methods whose types stand in `server/src/protocol.rs`.
+//! Generates the server's table of messages and methods, which drives JSON, OpenAPI and CLI flags.
 
 use protox::prost_reflect::{
     DescriptorPool, EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor,
 };
 
-use crate::bounds;
-use crate::schema::{self, about, is_of_choice, is_read, is_token};
+use crate::limits;
+use crate::schema::{self, comment, description, is_in_oneof, is_read, is_token};
 
-/// Fields that only gRPC has. The code of an item's error is one of gRPC.
+/// Fields that JSON omits. `code` is a gRPC status code.
 const NOT_IN_JSON: [&str; 1] = ["taskstore.v1.ItemError.code"];
 
 pub fn code(pool: &DescriptorPool) -> String {
@@ -32,27 +32,27 @@ fn method(method: MethodDescriptor) -> String {
         method.name(),
         request.name(),
         is_read(&method),
-        about(method.parent_file(), method.path()),
+        comment(method.parent_file(), method.path()),
     )
 }
 
 fn message(message: MessageDescriptor) -> String {
     let mut rows = String::new();
-    for own in message.fields() {
-        match own.kind() {
-            _ if NOT_IN_JSON.contains(&own.full_name()) => {}
-            Kind::Message(lease) if own.name() == "lease" && !is_of_choice(&own) => {
-                let within = Some(own.number());
+    for declared in message.fields() {
+        match declared.kind() {
+            _ if NOT_IN_JSON.contains(&declared.full_name()) => {}
+            Kind::Message(lease) if declared.name() == "lease" && !is_in_oneof(&declared) => {
+                let within = Some(declared.number());
                 rows.extend(lease.fields().map(|member| field(&member, within)));
             }
-            _ => rows += &field(&own, None),
+            _ => rows += &field(&declared, None),
         }
     }
     format!(
         "    Message {{ name: {:?}, is_choice: {}, about: {:?}, fields: &[\n{rows}    ] }},\n",
         message.name(),
-        !rows.is_empty() && message.fields().all(|field| is_of_choice(&field)),
-        about(message.parent_file(), message.path()),
+        !rows.is_empty() && message.fields().all(|field| is_in_oneof(&field)),
+        comment(message.parent_file(), message.path()),
     )
 }
 
@@ -67,8 +67,8 @@ fn field(field: &FieldDescriptor, within: Option<u32>) -> String {
         field.is_list(),
         field.supports_presence(),
         within.is_some() && is_token(field),
-        bounds::keywords(field),
-        about(field.parent_file(), field.path()),
+        limits::keywords(field),
+        description(field),
     )
 }
 
@@ -84,20 +84,22 @@ fn kind(field: &FieldDescriptor) -> String {
         Kind::Uint64 if is_token(field) => "Token".into(),
         Kind::Uint64 => "Number { max: u64::MAX }".into(),
         Kind::Sint64 => "Signed".into(),
-        Kind::Enum(of) => format!("Name({})", names(&of)),
+        Kind::Enum(enum_type) => format!("Name({})", names(&enum_type)),
         Kind::Message(inner) => {
             let index = schema::messages(field.parent_pool()).position(|found| found == inner);
-            format!("Message({})", index.expect("a message that JSON has"))
+            format!("Message({})", index.expect("the message has a JSON form"))
         }
         other => panic!("{name} is of type {other:?}, which has no JSON form yet"),
     }
 }
 
-fn names(of: &EnumDescriptor) -> String {
-    let first = of.default_value();
-    let of_enum = first.name().trim_end_matches("UNSPECIFIED");
-    let short = |name: &str| name.trim_start_matches(of_enum).to_owned();
-    let values = of.values().map(|one| (short(one.name()), one.number()));
+fn names(enum_type: &EnumDescriptor) -> String {
+    let first = enum_type.default_value();
+    let prefix = first.name().trim_end_matches("UNSPECIFIED");
+    let short = |name: &str| name.trim_start_matches(prefix).to_owned();
+    let values = enum_type
+        .values()
+        .map(|value| (short(value.name()), value.number()));
     let values: Vec<_> = values.collect();
-    format!("Names {{ of_enum: {of_enum:?}, values: &{values:?} }}")
+    format!("Names {{ of_enum: {prefix:?}, values: &{values:?} }}")
 }

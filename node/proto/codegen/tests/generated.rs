@@ -1,7 +1,7 @@
-//! Checks that the committed code of the protocol matches the `.proto` files.
+//! Checks that the committed generated code matches the `.proto` files.
 
 #[test]
-fn the_committed_code_is_what_the_protocol_gives() {
+fn generated_code_is_up_to_date() {
     for (path, content) in protogen::files().unwrap() {
         assert!(
             std::fs::read(&path).is_ok_and(|committed| committed == content),
