@@ -21,7 +21,7 @@ pub struct MemberStatus {
     pub phase: i32,
     #[prost(string, tag = "3")]
     pub version: ::prost::alloc::string::String,
-    /// The highest feature level that the member's build knows.
+    /// Highest feature level that the member's binary supports.
     #[prost(uint32, tag = "4")]
     pub feature_level_max: u32,
     #[prost(string, tag = "5")]
@@ -30,30 +30,30 @@ pub struct MemberStatus {
     pub initialized: bool,
     #[prost(bool, tag = "7")]
     pub ready: bool,
-    /// Raft's own view; absent before Raft starts.
+    /// Absent until Raft starts.
     #[prost(message, optional, tag = "8")]
     pub raft: ::core::option::Option<RaftStatus>,
-    /// SHA-256 in hex of the loaded leaf certificate, and of each CA certificate in the loaded bundle, in the
-    /// bundle's order.
+    /// Hex SHA-256 of the loaded leaf certificate.
     #[prost(string, tag = "9")]
     pub certificate_sha256: ::prost::alloc::string::String,
+    /// Hex SHA-256 of each certificate in the loaded CA bundle, in order.
     #[prost(string, repeated, tag = "10")]
     pub bundle_sha256: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(bool, tag = "11")]
     pub disk_high_water: bool,
     #[prost(bool, tag = "12")]
     pub fenced: bool,
-    /// Set only by a member that was started to restore a backup into its blank volume.
+    /// Set only if the member was started to restore a backup into its blank volume.
     #[prost(message, optional, tag = "13")]
     pub restore: ::core::option::Option<RestoreStatus>,
-    /// The feature level that the store on the volume runs at. Set only by a member that is too old for it.
+    /// Feature level of the data on the volume. Set only in the phase TOO_OLD.
     #[prost(uint32, tag = "14")]
     pub feature_level_needed: u32,
-    /// The identity on the volume. Set only by a member that was started with --inspect and refuses the volume
-    /// because it belongs to another member, claim or cluster. `raft` then says what is on it.
+    /// Identity found on the volume. Set only if the member runs with --inspect and rejects the volume because it belongs
+    /// to another member, PVC or cluster. `raft` then describes its contents.
     #[prost(message, optional, tag = "15")]
     pub stamped: ::core::option::Option<Identity>,
-    /// The id of a key that has signed a token and is not among those of the issuer. Empty: no such token has come lately.
+    /// Id of a signing key that a recent token used but the issuer's JWKS lacks. Empty if there is none.
     #[prost(string, tag = "16")]
     pub unknown_key: ::prost::alloc::string::String,
 }
@@ -67,26 +67,25 @@ impl ::prost::Name for MemberStatus {
         "/taskstore.v1.MemberStatus".into()
     }
 }
-/// Progress of a restore. While the phase is BLANK, the restore is under way or refused; in any later phase it
-/// is done.
+/// Progress of a restore. In the phase BLANK it is running or was rejected; in any later phase it is complete.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RestoreStatus {
-    /// Progress of the current read, in bytes.
+    /// Progress of the current download.
     #[prost(uint64, tag = "1")]
     pub bytes_done: u64,
     #[prost(uint64, tag = "2")]
     pub bytes_total: u64,
-    /// Why the restore was refused, or why it waits for its next try.
+    /// Why the restore was rejected, or why it is waiting to retry.
     #[prost(string, tag = "3")]
     pub problem: ::prost::alloc::string::String,
-    /// No later try of the same order can succeed. The volume is untouched.
+    /// The restore was rejected permanently, so retrying it cannot succeed. The volume is untouched.
     #[prost(bool, tag = "4")]
     pub refused: bool,
-    /// Absent until the restore is done.
+    /// Absent until the restore is complete.
     #[prost(message, optional, tag = "5")]
     pub facts: ::core::option::Option<RestoredFacts>,
-    /// The highest incarnation that the bucket knows, if the restore is refused because this member's is not above
-    /// it. 0: that is not the reason.
+    /// Highest incarnation recorded in the bucket, if the restore was rejected because this member's is not higher.
+    /// Otherwise 0.
     #[prost(uint32, tag = "6")]
     pub outlived_by: u32,
 }
@@ -104,25 +103,26 @@ impl ::prost::Name for RestoreStatus {
 pub struct RestoredFacts {
     #[prost(string, tag = "1")]
     pub backup: ::prost::alloc::string::String,
-    /// The last entry of the old store that was restored, and that store's clock at that entry.
+    /// Last restored entry of the source store.
     #[prost(message, optional, tag = "2")]
     pub log_id: ::core::option::Option<LogId>,
+    /// The source store's clock at that entry.
     #[prost(uint64, tag = "3")]
     pub wall_time_ms: u64,
-    /// Hash of the old store's state at that entry, before the new store changed anything.
+    /// Hash of the source store's state at that entry, before any change by the new store.
     #[prost(string, tag = "4")]
     pub state_hash: ::prost::alloc::string::String,
     #[prost(uint64, tag = "5")]
     pub tasks: u64,
-    /// The store that was backed up.
+    /// Id of the source store.
     #[prost(string, tag = "6")]
     pub cluster_id: ::prost::alloc::string::String,
     #[prost(uint32, tag = "7")]
     pub incarnation: u32,
-    /// The bucket has recorded this member's incarnation, so that any later restore from there takes a higher one.
+    /// The bucket has recorded this member's incarnation, so any later restore from it uses a higher one.
     #[prost(bool, tag = "8")]
     pub is_claimed: bool,
-    /// The requested moment is later than everything that the bucket holds.
+    /// The requested point in time is later than everything in the bucket.
     #[prost(bool, tag = "9")]
     pub is_end: bool,
 }
@@ -140,6 +140,7 @@ impl ::prost::Name for RestoredFacts {
 pub struct Identity {
     #[prost(string, tag = "1")]
     pub cluster_id: ::prost::alloc::string::String,
+    /// The cluster's epoch, which increases with each restore or recovery from quorum loss.
     #[prost(uint32, tag = "2")]
     pub incarnation: u32,
     /// incarnation * 2^32 + n
@@ -162,7 +163,7 @@ impl ::prost::Name for Identity {
 pub struct RaftStatus {
     #[prost(uint64, tag = "1")]
     pub term: u64,
-    /// 0: the leader is unknown.
+    /// 0 if the leader is unknown.
     #[prost(uint64, tag = "2")]
     pub leader_id: u64,
     #[prost(bool, tag = "3")]
@@ -177,15 +178,15 @@ pub struct RaftStatus {
     pub applied_index: u64,
     #[prost(uint64, tag = "8")]
     pub snapshot_index: u64,
-    /// Every other member as the leader sees it. Only the leader fills this.
+    /// The leader's view of every other member. Empty on followers.
     #[prost(message, repeated, tag = "9")]
     pub peers: ::prost::alloc::vec::Vec<PeerStatus>,
     #[prost(string, tag = "10")]
     pub state_hash: ::prost::alloc::string::String,
-    /// The feature level that the store runs at.
+    /// The store's current feature level.
     #[prost(uint32, tag = "11")]
     pub feature_level: u32,
-    /// Term of the last log entry. With last_log_index it tells how far this member's log reaches.
+    /// Term of the last log entry. With last_log_index, it shows how up to date this member's log is.
     #[prost(uint64, tag = "12")]
     pub last_log_term: u64,
 }
@@ -205,12 +206,12 @@ pub struct PeerStatus {
     pub member_id: u64,
     #[prost(enumeration = "PeerHealth", tag = "2")]
     pub health: i32,
-    /// Log entries behind the leader, rounded up to a power of two so that load alone changes nothing here.
+    /// Replication lag in log entries, rounded up to a power of two so that load alone causes no status updates.
     #[prost(uint64, tag = "3")]
     pub lag_entries: u64,
     #[prost(bool, tag = "4")]
     pub ready: bool,
-    /// The highest feature level that the peer's build knows. 0: the peer was not heard from lately.
+    /// Highest feature level that the peer's binary supports; 0 if the peer has not responded recently.
     #[prost(uint32, tag = "5")]
     pub feature_level_max: u32,
 }
@@ -228,7 +229,7 @@ impl ::prost::Name for PeerStatus {
 pub struct Member {
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    /// The stable DNS name of the pod, never an IP address.
+    /// Stable DNS name of the pod, never an IP address.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
 }
@@ -261,14 +262,14 @@ impl ::prost::Name for LogId {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Membership {
-    /// The log entry that set this configuration. ChangeMembership expects it as its guard.
+    /// Log entry that set this configuration. ChangeMembership takes it as a precondition.
     #[prost(message, optional, tag = "1")]
     pub log_id: ::core::option::Option<LogId>,
     #[prost(message, repeated, tag = "2")]
     pub members: ::prost::alloc::vec::Vec<Member>,
     #[prost(uint64, repeated, tag = "3")]
     pub voters: ::prost::alloc::vec::Vec<u64>,
-    /// The voters of the outgoing half of a joint configuration; empty when the configuration is uniform.
+    /// Outgoing voters of a joint configuration. Empty if the configuration is uniform.
     #[prost(uint64, repeated, tag = "4")]
     pub voters_outgoing: ::prost::alloc::vec::Vec<u64>,
     #[prost(uint64, repeated, tag = "5")]
@@ -345,7 +346,7 @@ impl ::prost::Name for InitializeResponse {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ChangeMembershipRequest {
-    /// The change is refused unless both of these still hold.
+    /// Preconditions: the change is rejected unless both the membership and the term still match.
     #[prost(message, optional, tag = "4")]
     pub expected_membership: ::core::option::Option<LogId>,
     #[prost(uint64, tag = "5")]
@@ -359,8 +360,7 @@ pub mod change_membership_request {
     pub enum Change {
         #[prost(message, tag = "1")]
         AddLearners(super::AddLearners),
-        /// The complete new voter set, applied in one joint change. Voters that are not in it are removed from the
-        /// cluster.
+        /// The complete new voter set, applied by joint consensus. Voters not in it are removed from the cluster.
         #[prost(message, tag = "2")]
         SetVoters(super::SetVoters),
         #[prost(message, tag = "3")]
@@ -471,7 +471,7 @@ impl ::prost::Name for ReserveMembersResponse {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TransferLeaderRequest {
-    /// The member to hand over to. 0: the member whose log reaches furthest.
+    /// Target member; 0 means the one with the most up-to-date log.
     #[prost(uint64, tag = "1")]
     pub to: u64,
     #[prost(uint64, tag = "2")]
@@ -589,32 +589,31 @@ impl ::prost::Name for SnapshotResponse {
         "/taskstore.v1.SnapshotResponse".into()
     }
 }
-/// Where backups go. This message holds no secret: credentials are files that the member was given, or its pod's
-/// identity.
+/// Where backups are stored. Contains no secrets: credentials come from mounted files or the pod's workload identity.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupDestination {
-    /// s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///folder
+    /// s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///directory
     #[prost(string, tag = "1")]
     pub url: ::prost::alloc::string::String,
-    /// Replaces the provider's own endpoint. With http:// the connection is not encrypted.
+    /// Overrides the provider's endpoint. With <http://,> the connection is not encrypted.
     #[prost(string, tag = "2")]
     pub endpoint: ::prost::alloc::string::String,
     /// S3 only.
     #[prost(string, tag = "3")]
     pub region: ::prost::alloc::string::String,
-    /// Puts the bucket (S3) or the account (Azure) into the URL's path instead of the host name.
+    /// Path-style addressing: puts the bucket (S3) or account (Azure) in the URL path instead of the host name.
     #[prost(bool, tag = "4")]
     pub path_style: bool,
     /// Azure only: the storage account.
     #[prost(string, tag = "5")]
     pub account: ::prost::alloc::string::String,
-    /// Certificate authorities that are trusted in addition to the public ones.
+    /// CA certificates to trust in addition to the public roots.
     #[prost(string, tag = "6")]
     pub ca_pem: ::prost::alloc::string::String,
-    /// A folder below the member's backup-credentials-dir. Empty: the pod's identity is used.
+    /// Subdirectory of the member's backup-credentials-dir that holds the credentials. Empty means workload identity.
     #[prost(string, tag = "7")]
     pub credentials: ::prost::alloc::string::String,
-    /// Another folder there, with the keys that encrypt the backups. Empty: backups are not encrypted.
+    /// Subdirectory that holds the encryption keys. Empty means backups are not encrypted.
     #[prost(string, tag = "8")]
     pub encryption_keys: ::prost::alloc::string::String,
 }
@@ -635,14 +634,14 @@ pub struct BackupRequest {
     /// Unique within the cluster's lineage.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
-    /// The backup before this one, for the record.
+    /// The previous backup, for reference.
     #[prost(message, optional, tag = "3")]
     pub previous: ::core::option::Option<BackupRef>,
-    /// 0: no limit.
+    /// Upload rate limit; 0 means unlimited.
     #[prost(uint64, tag = "4")]
     pub bytes_per_second_max: u64,
-    /// UID of the object that asks for the backup. If another object's backup has this name already, the request
-    /// is refused with ALREADY_EXISTS; if it was made for this object, it is reported again.
+    /// UID of the requesting Kubernetes object. An existing backup with this name is reported again if it has the same
+    /// UID. Otherwise the request is rejected with ALREADY_EXISTS.
     #[prost(string, tag = "5")]
     pub uid: ::prost::alloc::string::String,
 }
@@ -695,7 +694,7 @@ impl ::prost::Name for BackupProgress {
         "/taskstore.v1.BackupProgress".into()
     }
 }
-/// The facts in the backup's manifest.
+/// Metadata from the backup's manifest.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupFacts {
     #[prost(message, optional, tag = "1")]
@@ -706,17 +705,17 @@ pub struct BackupFacts {
     pub incarnation: u32,
     #[prost(message, optional, tag = "4")]
     pub log_id: ::core::option::Option<LogId>,
-    /// Never earlier than the backup's last entry, so a restore to this moment finds the backup.
+    /// Never earlier than the backup's last entry, so a point-in-time restore to this time finds the backup.
     #[prost(uint64, tag = "5")]
     pub created_at_ms: u64,
-    /// The member that wrote the backup.
+    /// Member that wrote the backup.
     #[prost(uint64, tag = "6")]
     pub member_id: u64,
     #[prost(uint64, tag = "7")]
     pub bytes: u64,
     #[prost(uint32, tag = "8")]
     pub parts: u32,
-    /// Empty when the parts are encrypted.
+    /// Empty if the backup is encrypted.
     #[prost(string, tag = "9")]
     pub state_hash: ::prost::alloc::string::String,
     #[prost(uint64, tag = "10")]
@@ -749,13 +748,13 @@ impl ::prost::Name for CheckDestinationRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CheckDestinationResponse {
-    /// The missing right: write, read, create, list or delete. Empty: none is missing.
+    /// The missing permission: write, read, create, list or delete. Empty if none is missing.
     #[prost(string, tag = "1")]
     pub missing: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub reason: ::prost::alloc::string::String,
-    /// The highest incarnation that the bucket knows of this cluster and of the clusters restored from it. 0: the
-    /// bucket knows none, or the member may not read it.
+    /// Highest incarnation that the bucket records for this cluster and for clusters restored from it; 0 if there is none
+    /// or the member cannot read it.
     #[prost(uint32, tag = "3")]
     pub incarnation_max: u32,
 }
@@ -773,17 +772,17 @@ impl ::prost::Name for CheckDestinationResponse {
 pub struct PruneBackupsRequest {
     #[prost(message, optional, tag = "1")]
     pub destination: ::core::option::Option<BackupDestination>,
-    /// Number of newest backups to keep; older ones are deleted. 0: no limit by number.
+    /// Retention by count: how many of the newest backups to keep; 0 means unlimited.
     #[prost(uint64, tag = "2")]
     pub keep_count: u64,
-    /// Backups older than this are deleted. 0: no limit by age.
+    /// Retention by age: older backups are deleted; 0 means unlimited.
     #[prost(uint64, tag = "3")]
     pub keep_age_ms: u64,
-    /// Backups that a restore reads now.
+    /// Backups that a restore is currently reading.
     #[prost(string, repeated, tag = "4")]
     pub in_use: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The caller's clock. Ages are computed with the earlier of this clock and the member's, so that one clock
-    /// ahead deletes nothing too soon. 0: only the member's clock counts.
+    /// The caller's clock. Ages use the earlier of this and the member's clock, so that one fast clock cannot delete a
+    /// backup early. 0 means only the member's clock.
     #[prost(uint64, tag = "5")]
     pub now_ms: u64,
 }
@@ -801,11 +800,11 @@ impl ::prost::Name for PruneBackupsRequest {
 pub struct PruneBackupsResponse {
     #[prost(string, repeated, tag = "1")]
     pub deleted: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// All backups that are there now, finished or not.
+    /// All remaining backups, including incomplete ones.
     #[prost(string, repeated, tag = "2")]
     pub kept: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// A restore may be reading from this bucket, perhaps into another Kubernetes cluster. More backups may be
-    /// deleted once it has ended.
+    /// Pruning was deferred because a restore may be reading from this bucket, possibly into another Kubernetes cluster.
+    /// More backups may be deleted after it ends.
     #[prost(bool, tag = "3")]
     pub put_off: bool,
 }
@@ -823,8 +822,8 @@ impl ::prost::Name for PruneBackupsResponse {
 pub struct ShipLogRequest {
     #[prost(message, optional, tag = "1")]
     pub destination: ::core::option::Option<BackupDestination>,
-    /// Limits the upload of the backup that is written when there is none to ship behind. The log itself is never
-    /// limited, because a disaster loses whatever is not shipped yet. 0: no limit.
+    /// Upload rate limit for the base backup, if one is needed; 0 means unlimited. The log is never throttled, because a
+    /// disaster loses whatever has not been shipped.
     #[prost(uint64, tag = "2")]
     pub bytes_per_second_max: u64,
 }
@@ -840,34 +839,32 @@ impl ::prost::Name for ShipLogRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LogShipped {
-    /// The last entry in the bucket; absent until the member knows where the log in the bucket ends.
+    /// Last entry in the bucket. Absent until the member has found the end of the shipped log.
     #[prost(message, optional, tag = "1")]
     pub shipped_to: ::core::option::Option<LogId>,
     /// The store's clock at that entry.
     #[prost(uint64, tag = "2")]
     pub wall_time_ms: u64,
-    /// How often the member had to write a new backup first, to ship the log behind it.
+    /// Number of times the member had to write a new base backup before it could ship.
     #[prost(uint64, tag = "3")]
     pub chains_started: u64,
-    /// Why nothing is shipped now. Empty: shipping works, or is about to start.
+    /// Why shipping is stalled. Empty if it is working or about to start.
     #[prost(string, tag = "4")]
     pub problem: ::prost::alloc::string::String,
-    /// A gap in the shipped log, by the store's clock: no restore can reach a moment between these two. 0: there
-    /// is no gap.
+    /// Start of a gap in the shipped log, by the store's clock. No point-in-time restore can target a time between this
+    /// and gap_to_ms. 0 if there is no gap.
     #[prost(uint64, tag = "5")]
     pub gap_from_ms: u64,
     #[prost(uint64, tag = "6")]
     pub gap_to_ms: u64,
-    /// Nothing of what waits is in the bucket yet: the member still looks for where the shipped log ends, or first
-    /// writes a backup to continue behind.
+    /// No pending entry has been shipped yet: the member is still finding the end of the shipped log, or writing a base
+    /// backup.
     #[prost(bool, tag = "7")]
     pub starting: bool,
-    /// How far the bucket lagged behind the store after the last upload, by the store's clock, in ms rounded down
-    /// to whole minutes.
+    /// Shipping lag after the last upload, by the store's clock, rounded down to whole minutes.
     #[prost(uint64, tag = "8")]
     pub behind_ms: u64,
-    /// The store's clock at the backup that this member began to ship behind. 0: this member continued a log that
-    /// was already there.
+    /// The store's clock at the base backup that this member started shipping from; 0 if it continued an existing log.
     #[prost(uint64, tag = "9")]
     pub chain_from_ms: u64,
 }
@@ -883,7 +880,7 @@ impl ::prost::Name for LogShipped {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SetAccessRequest {
-    /// Absent: whoever reaches the client port may do everything.
+    /// Absent disables authorization.
     #[prost(message, optional, tag = "1")]
     pub access: ::core::option::Option<Access>,
 }
@@ -911,17 +908,17 @@ impl ::prost::Name for SetAccessResponse {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Access {
-    /// What no rule grants is refused.
+    /// Deny by default: a request is rejected unless a rule allows it.
     #[prost(message, repeated, tag = "1")]
     pub rules: ::prost::alloc::vec::Vec<AccessRule>,
-    /// A ServiceAccount token must be for one of these.
+    /// Accepted audiences of ServiceAccount tokens.
     #[prost(string, repeated, tag = "2")]
     pub audiences: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// If no issuer is given, the last one stays valid.
+    /// If absent, the previous issuer remains valid.
     #[prost(message, optional, tag = "3")]
     pub issuer: ::core::option::Option<Issuer>,
-    /// Any text. With a new one, keys and issuers that were replaced within the last day count no longer, and neither does
-    /// the last issuer once there is another.
+    /// Revocation marker, any text. Changing it invalidates the keys and issuers replaced within the last day, and also
+    /// the current issuer once it is replaced.
     #[prost(string, tag = "4")]
     pub revoked: ::prost::alloc::string::String,
 }
@@ -939,21 +936,23 @@ impl ::prost::Name for Access {
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AccessRule {
+    /// Subjects that the rule applies to.
     #[prost(message, repeated, tag = "1")]
     #[serde(deserialize_with = "crate::non_empty::deserialize")]
     pub to: ::prost::alloc::vec::Vec<AccessCaller>,
-    /// Create, Work, Read, Write and Manage.
+    /// Permissions: Create, Work, Read, Write or Manage.
     #[prost(string, repeated, tag = "2")]
     #[serde(deserialize_with = "crate::non_empty::deserialize")]
     pub may: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Names, or beginnings of names with a star at the end. Without queues and keys, the rule speaks of all.
+    /// Queue names, or prefixes that end with \*. A rule with neither queues nor keys applies to all of both.
     #[prost(string, repeated, tag = "3")]
     #[serde(deserialize_with = "crate::non_empty::deserialize")]
     pub queues: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Record keys, or prefixes that end with \*.
     #[prost(string, repeated, tag = "4")]
     #[serde(deserialize_with = "crate::non_empty::deserialize")]
     pub keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// A rule without namespaces holds for the namespace default.
+    /// Empty means the namespace `default`.
     #[prost(string, repeated, tag = "5")]
     #[serde(deserialize_with = "crate::non_empty::deserialize")]
     pub namespaces: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -968,20 +967,20 @@ impl ::prost::Name for AccessRule {
         "/taskstore.v1.AccessRule".into()
     }
 }
-/// A caller that a rule names, by exactly one of service_account, token and certificate.
+/// A rule's subject. Set exactly one of service_account, token and certificate.
 #[derive(serde::Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AccessCaller {
     #[prost(string, tag = "1")]
     pub service_account: ::prost::alloc::string::String,
-    /// The namespace of the account, in Kubernetes.
+    /// Kubernetes namespace of the ServiceAccount.
     #[prost(string, tag = "2")]
     pub namespace: ::prost::alloc::string::String,
-    /// The name of a token in the Secret.
+    /// Name of a static token in the Secret.
     #[prost(string, tag = "3")]
     pub token: ::prost::alloc::string::String,
-    /// The common name in a client's certificate.
+    /// Common name (CN) of a client certificate.
     #[prost(string, tag = "4")]
     pub certificate: ::prost::alloc::string::String,
 }
@@ -995,12 +994,12 @@ impl ::prost::Name for AccessCaller {
         "/taskstore.v1.AccessCaller".into()
     }
 }
-/// The API server that signs the tokens of ServiceAccounts.
+/// The Kubernetes API server that signs ServiceAccount tokens.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Issuer {
     #[prost(string, tag = "1")]
     pub url: ::prost::alloc::string::String,
-    /// A JSON Web Key Set.
+    /// JSON Web Key Set (JWKS).
     #[prost(string, tag = "2")]
     pub keys: ::prost::alloc::string::String,
 }
@@ -1018,20 +1017,20 @@ impl ::prost::Name for Issuer {
 #[repr(i32)]
 pub enum MemberPhase {
     Unspecified = 0,
-    /// The volume is empty and unstamped.
+    /// The volume is empty and not formatted.
     Blank = 1,
-    /// The volume is stamped; the member waits for Initialize or for a leader.
+    /// The volume is formatted, and the member is waiting for Initialize or for a leader.
     Empty = 2,
-    /// The member reads its log, or has not caught up since its start.
+    /// The member is replaying its log, or has not caught up since it started.
     Recovering = 3,
     Serving = 4,
     Stopping = 5,
-    /// The member refuses its own disk and has not started Raft. See damage.
+    /// The member rejected the data on its disk and has not started Raft. See damage.
     Damaged = 6,
-    /// The member learned that it was removed from the cluster. It never starts again.
+    /// The member was removed from the cluster, and never starts again.
     Removed = 7,
-    /// The member's build does not know the feature level that the store on its volume runs at, so Raft is not
-    /// started. The volume itself is fine. See feature_level_needed.
+    /// The binary does not support the feature level of the data on its volume, and has not started Raft. The volume is
+    /// intact. See feature_level_needed.
     TooOld = 8,
 }
 impl MemberPhase {
@@ -1105,9 +1104,9 @@ impl PeerHealth {
 pub enum BackupPhase {
     Unspecified = 0,
     Uploading = 1,
-    /// Every part is read back and checked.
+    /// Every part is read back and verified.
     Verifying = 2,
-    /// The last message of the stream; it carries the facts.
+    /// The last message of the stream, which has `facts`.
     Done = 3,
 }
 impl BackupPhase {
@@ -1136,23 +1135,23 @@ impl BackupPhase {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CallRequest {
-    /// Chosen by the caller, and not that of another call without an answer.
+    /// Call id, chosen by the client and unique among its in-flight calls.
     #[prost(uint64, tag = "1")]
     pub number: u64,
-    /// The path of a method, such as /taskstore.v1.Tasks/Create. Without one, the caller gives up the call of this number,
-    /// which then gets no answer.
+    /// Method path, such as /taskstore.v1.Tasks/Create. Empty cancels the call with this number, which then gets no
+    /// response.
     #[prost(string, tag = "2")]
     pub method: ::prost::alloc::string::String,
-    /// How long the caller waits for the answer; 0 means as long as the call may take.
+    /// Timeout: how long the client waits for the response; 0 means as long as the call may take.
     #[prost(uint64, tag = "3")]
     pub timeout_ms: u64,
-    /// The latest incarnation that the caller has heard of, as in the header taskstore-incarnation; 0 means none.
+    /// Highest incarnation (cluster epoch) that the client has seen, as in the taskstore-incarnation header; 0 means none.
     #[prost(uint32, tag = "4")]
     pub incarnation: u32,
-    /// The encoded request. A call with more than 256 KiB has to be a request of its own.
+    /// The encoded request. Above 256 KiB, use a unary call instead.
     #[prost(bytes = "bytes", tag = "5")]
     pub request: ::prost::bytes::Bytes,
-    /// The caller's token, for this call and all later ones until another token comes. A store without rules ignores it.
+    /// Bearer token for this and all later calls, until another is sent. Ignored if authorization is disabled.
     #[prost(string, tag = "6")]
     pub token: ::prost::alloc::string::String,
 }
@@ -1170,14 +1169,13 @@ impl ::prost::Name for CallRequest {
 pub struct CallAnswer {
     #[prost(uint64, tag = "1")]
     pub number: u64,
-    /// The encoded answer of the method.
+    /// The encoded response.
     #[prost(bytes = "bytes", tag = "2")]
     pub answer: ::prost::bytes::Bytes,
-    /// Set if the call has failed: an encoded google.rpc.Status, as in grpc-status-details-bin.
+    /// Set if the call failed: an encoded google.rpc.Status, as in grpc-status-details-bin.
     #[prost(bytes = "bytes", tag = "3")]
     pub error: ::prost::bytes::Bytes,
-    /// The name of the member that leads, if another one does. A call to that member, which serves at the same port, saves
-    /// the way through this one.
+    /// Leader hint: the leader's host name, if it is another member. Calling it directly, on the same port, saves a hop.
     #[prost(string, tag = "4")]
     pub leader: ::prost::alloc::string::String,
 }
@@ -1193,78 +1191,81 @@ impl ::prost::Name for CallAnswer {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NewTask {
-    /// An id makes the create safe to repeat. It has 1 to 128 bytes without control characters. A task without one gets a
-    /// new UUIDv7.
+    /// Task id, which makes the create idempotent: 1 to 128 bytes, no control characters. Defaults to a new UUIDv7.
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// Your word for the kind of work.
+    /// Application-defined task type.
     ///
     /// At most 128 bytes, no control characters.
     #[prost(string, tag = "2")]
     pub kind: ::prost::alloc::string::String,
+    /// Input for the worker.
+    ///
     /// At most 1 MiB.
     #[prost(bytes = "bytes", tag = "3")]
     pub payload: ::prost::bytes::Bytes,
-    /// The format of the payload, such as application/json.
+    /// Media type of the payload, such as application/json.
     ///
     /// At most 128 bytes, no control characters.
     #[prost(string, tag = "4")]
     pub content_type: ::prost::alloc::string::String,
-    /// Tasks with priority 0 are claimed first.
+    /// Priority: lower values are claimed first.
     ///
     /// At most 9.
     #[prost(uint32, tag = "5")]
     pub priority: u32,
-    /// Unix time in milliseconds before which no worker gets the task; 0 means now.
+    /// Unix time in milliseconds until which the task is delayed; 0 means no delay.
     #[prost(uint64, tag = "6")]
     pub not_before_ms: u64,
-    /// The length of the task's leases; 0 means the store's default (30 s).
+    /// Lease duration; 0 means the default of 30 s.
     ///
     /// 0, or 100 to 86,400,000 ms.
     #[prost(uint64, tag = "7")]
     pub lease_ms: u64,
-    /// Failures after which the task is discarded; 0 means the store's default (40, which last 28 hours).
+    /// Maximum attempts before the task is dead-lettered; 0 means the queue's setting (by default 40, over about 28
+    /// hours).
     ///
     /// At most 1,000.
     #[prost(uint32, tag = "8")]
     pub attempts_max: u32,
-    /// At most one task of the queue waits with this key. If there is one already, the answer names it, and this one
-    /// is not created.
+    /// Deduplication key: if a task with this key is already waiting in the queue, nothing is created and the response has
+    /// that task's id.
     ///
     /// At most 128 bytes, no control characters.
     #[prost(string, tag = "9")]
     pub unique_key: ::prost::alloc::string::String,
-    /// A running task with the key counts, too.
+    /// Also deduplicate against a running task with the same unique key.
     #[prost(bool, tag = "10")]
     pub unique_running: bool,
-    /// A waiting task with the key is cancelled, and this one takes its place.
+    /// Cancel a waiting task with the same unique key, and create this one instead (debouncing).
     #[prost(bool, tag = "11")]
     pub replace: bool,
-    /// Tasks of one group, such as those of one customer. The groups of a queue take turns, and rules of the queue limit
-    /// how many tasks of each run.
+    /// Group for fair queuing, such as a tenant id. A queue serves its groups round-robin, and can limit their concurrency
+    /// or keep each in FIFO order.
     ///
     /// At most 128 bytes, no control characters.
     #[prost(string, tag = "12")]
     pub group: ::prost::alloc::string::String,
-    /// The id of a task that waits until this one is finished, and all others that name it. That task must be pending
-    /// already, or stand before this one in the same call.
+    /// Dependency: the id of a task that waits until this task and its other children have finished. The parent must
+    /// already be pending, or come earlier in the same request.
     #[prost(string, tag = "13")]
     pub parent: ::prost::alloc::string::String,
-    /// Texts by which tasks are listed, run again, cancelled and deleted, such as "customer=7".
+    /// Labels for listing tasks and for bulk actions, such as "customer=7".
     ///
     /// At most 8 items. Each at most 128 bytes, no control characters.
     #[prost(string, repeated, tag = "14")]
     pub labels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The longest time that an attempt may take, however often its lease is extended; 0 means no limit. An attempt that
-    /// takes longer has failed.
+    /// Timeout: an attempt that runs longer fails, even if its lease is extended; 0 means no timeout.
     #[prost(uint64, tag = "15")]
     pub run_ms_max: u64,
-    /// Unix time in milliseconds at which the task is discarded if no worker has started it; 0 means never.
+    /// Unix time in milliseconds of the task's expiration: it is dead-lettered if no worker has started it by then; 0
+    /// means never.
     #[prost(uint64, tag = "16")]
     pub start_by_ms: u64,
-    /// The trace that the task belongs to, as the headers of these names have it (W3C Trace Context).
+    /// Trace context: the W3C traceparent header.
     #[prost(string, tag = "100")]
     pub traceparent: ::prost::alloc::string::String,
+    /// Trace context: the W3C tracestate header.
     #[prost(string, tag = "101")]
     pub tracestate: ::prost::alloc::string::String,
 }
@@ -1294,73 +1295,77 @@ pub struct Task {
     pub content_type: ::prost::alloc::string::String,
     #[prost(uint32, tag = "7")]
     pub priority: u32,
-    /// Unix time in milliseconds before which no worker gets the task.
+    /// Unix time in milliseconds until which the task is delayed.
     #[prost(uint64, tag = "8")]
     pub not_before_ms: u64,
-    /// The length of the task's leases.
+    /// Lease duration.
     #[prost(uint64, tag = "9")]
     pub lease_ms: u64,
+    /// Maximum attempts before the task is dead-lettered.
     #[prost(uint32, tag = "10")]
     pub attempts_max: u32,
+    /// Current state. DISCARDED is the dead-letter state.
     #[prost(enumeration = "TaskState", tag = "11")]
     pub state: i32,
-    /// Counts attempts that ended in Fail, and the one that runs or has succeeded.
+    /// Number of failed attempts, plus the one that is running or has succeeded.
     #[prost(uint32, tag = "12")]
     pub attempts: u32,
-    /// Counts leases that expired.
+    /// Number of lease expirations.
     #[prost(uint32, tag = "13")]
     pub abandonments: u32,
-    /// Unix time in milliseconds of the create.
+    /// Unix time in milliseconds at which the task was created.
     #[prost(uint64, tag = "14")]
     pub created_ms: u64,
-    /// Unix time in milliseconds at which the task was finished.
+    /// Unix time in milliseconds at which the task finished.
     #[prost(uint64, tag = "15")]
     pub finished_ms: u64,
-    /// The fencing token of the current lease, or of the last one.
+    /// Fencing token of the current or most recent lease.
     #[prost(uint64, tag = "16")]
     pub lease_token: u64,
     #[prost(bytes = "bytes", tag = "17")]
     pub result: ::prost::bytes::Bytes,
+    /// Error of the last failed attempt.
     #[prost(string, tag = "18")]
     pub error: ::prost::alloc::string::String,
     #[prost(uint64, tag = "19")]
     pub payload_bytes: u64,
-    /// Log position of the task's last change; it grows with every change.
+    /// Log position of the task's last change. It increases with every change.
     #[prost(uint64, tag = "20")]
     pub revision: u64,
     #[prost(string, tag = "21")]
     pub group: ::prost::alloc::string::String,
-    /// The id of the task that waits for this one.
+    /// Id of the task that depends on this one.
     #[prost(string, tag = "22")]
     pub parent: ::prost::alloc::string::String,
-    /// The number of unfinished tasks that name this one as their parent.
+    /// Dependencies: the number of unfinished tasks that name this one as their parent.
     #[prost(uint32, tag = "23")]
     pub children: u32,
-    /// The number of such tasks that were discarded, cancelled or deleted.
+    /// Number of children that were dead-lettered, cancelled or deleted.
     #[prost(uint32, tag = "24")]
     pub children_failed: u32,
-    /// Why no worker has an unfinished task, such as PAUSE or RATE.
+    /// Why an unfinished task is not running, such as PAUSE or RATE.
     #[prost(enumeration = "Wait", tag = "25")]
     pub waits_for: i32,
-    /// Unix time in milliseconds until which the task waits at least, where that is known.
+    /// Unix time in milliseconds before which the task cannot run, if known.
     #[prost(uint64, tag = "26")]
     pub waits_until_ms: u64,
-    /// The last five errors, oldest first. Only the text that is also in `error` is whole, the others are cut to 1 KiB.
-    /// Where very many tasks of a store have failed, the oldest of them keep none.
+    /// The last five errors, oldest first. All but the one in `error` are truncated to 1 KiB. When a store has very many
+    /// failed tasks, the oldest lose this history.
     #[prost(message, repeated, tag = "27")]
     pub errors: ::prost::alloc::vec::Vec<TaskError>,
-    /// The worker that has the task, as it named itself. Empty while the task does not run.
+    /// Name of the worker that holds the lease. Empty unless the task is running.
     #[prost(string, tag = "28")]
     pub worker: ::prost::alloc::string::String,
-    /// The progress that a worker has reported last. The next attempt gets it, too.
+    /// Last reported progress. The next attempt receives it as a checkpoint.
     #[prost(string, tag = "29")]
     pub progress: ::prost::alloc::string::String,
     #[prost(string, repeated, tag = "30")]
     pub labels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The longest time that an attempt may take; 0 means no limit.
+    /// Timeout of each attempt; 0 means no timeout.
     #[prost(uint64, tag = "31")]
     pub run_ms_max: u64,
-    /// Unix time in milliseconds at which the task is discarded if no worker has started it; 0 means never.
+    /// Unix time in milliseconds of the task's expiration: it is dead-lettered if no worker has started it by then; 0
+    /// means never.
     #[prost(uint64, tag = "32")]
     pub start_by_ms: u64,
     #[prost(string, tag = "100")]
@@ -1378,10 +1383,10 @@ impl ::prost::Name for Task {
         "/taskstore.v1.Task".into()
     }
 }
-/// Why an attempt failed.
+/// The error of a failed attempt.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TaskError {
-    /// Unix time in milliseconds.
+    /// Unix time in milliseconds at which the attempt failed.
     #[prost(uint64, tag = "1")]
     pub failed_ms: u64,
     #[prost(string, tag = "2")]
@@ -1399,10 +1404,10 @@ impl ::prost::Name for TaskError {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateRequest {
-    /// 1 to 63 characters of A-Z a-z 0-9 _ . -, not starting with . or -.
+    /// Namespace: 1 to 63 characters from A-Z a-z 0-9 _ . -, not starting with . or -.
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// The same characters as a namespace.
+    /// Queue name, in the same format as a namespace. A queue is created on first use.
     #[prost(string, tag = "2")]
     pub queue: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "3")]
@@ -1424,7 +1429,7 @@ pub struct CreateResponse {
     pub id: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
     pub revision: u64,
-    /// The same task was there already, so this call was a retry. Or another one with its unique_key was.
+    /// True if nothing was created: the request was a retry, or was deduplicated by its unique_key.
     #[prost(bool, tag = "3")]
     pub existed: bool,
 }
@@ -1498,9 +1503,10 @@ impl ::prost::Name for CreateResult {
         "/taskstore.v1.CreateResult".into()
     }
 }
+/// The error of one item in a batch.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ItemError {
-    /// google.rpc.Code.
+    /// A google.rpc.Code.
     #[prost(int32, tag = "1")]
     pub code: i32,
     #[prost(string, tag = "2")]
@@ -1522,39 +1528,37 @@ impl ::prost::Name for ItemError {
 pub struct ClaimRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// The queues are tried in order.
+    /// Queues to claim from, tried in order.
     ///
     /// 1 to 16 items.
     #[prost(string, repeated, tag = "2")]
     pub queues: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// 0 means 1.
+    /// Maximum number of tasks; 0 means 1.
     ///
     /// At most 1,000.
     #[prost(uint32, tag = "3")]
     pub tasks_max: u32,
-    /// Limit for the sum of the payloads; 0 means the server's limit. One task is given even if its payload is
-    /// larger.
+    /// Maximum total payload size; 0 means the server's limit. The first task is returned even if it is larger.
     ///
     /// At most 3 MiB.
     #[prost(uint64, tag = "4")]
     pub bytes_max: u64,
-    /// How long the request waits for a first task.
+    /// Long polling: how long to wait for the first task.
     ///
     /// At most 60,000 ms.
     #[prost(uint64, tag = "5")]
     pub wait_ms: u64,
-    /// 0 means each task's own lease_ms.
+    /// Lease duration; 0 means each task's own.
     ///
     /// 0, or 100 to 86,400,000 ms.
     #[prost(uint64, tag = "6")]
     pub lease_ms: u64,
-    /// A retry with the same claim_id gets the same tasks. Empty: the member makes one up, and a retry is a new
-    /// claim.
+    /// Idempotency key: a retry with the same claim id returns the same tasks. Without one, a retry is a new claim.
     ///
     /// At most 64 bytes, no control characters.
     #[prost(string, tag = "7")]
     pub claim_id: ::prost::alloc::string::String,
-    /// Your name for the worker, for people who look at its tasks.
+    /// Worker name, shown on the tasks that it runs.
     ///
     /// At most 64 bytes, no control characters.
     #[prost(string, tag = "8")]
@@ -1589,9 +1593,10 @@ impl ::prost::Name for ClaimResponse {
 pub struct ClaimedTask {
     #[prost(message, optional, tag = "1")]
     pub task: ::core::option::Option<Task>,
+    /// Fencing token, needed to extend the lease and settle the task.
     #[prost(uint64, tag = "2")]
     pub lease_token: u64,
-    /// The lease counts from when the task was given. After a long wait, extend it at once.
+    /// Lease duration, measured from when the store granted the lease. After a long poll, extend it right away.
     #[prost(uint64, tag = "3")]
     pub lease_ms: u64,
 }
@@ -1609,13 +1614,13 @@ impl ::prost::Name for ClaimedTask {
 pub struct Lease {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// Id of the task. In a path of HTTP it is percent-encoded.
+    /// Task id. Percent-encoded in an HTTP path.
     #[prost(string, tag = "2")]
     pub id: ::prost::alloc::string::String,
-    /// The token that the claim has returned.
+    /// Lease token returned by the claim.
     #[prost(uint64, tag = "3")]
     pub lease_token: u64,
-    /// The key of a leased record, instead of the id of a task.
+    /// Key of a leased record, instead of a task id.
     #[prost(string, tag = "4")]
     pub key: ::prost::alloc::string::String,
 }
@@ -1633,12 +1638,12 @@ impl ::prost::Name for Lease {
 pub struct ExtendRequest {
     #[prost(message, optional, tag = "1")]
     pub lease: ::core::option::Option<Lease>,
-    /// 0 means as long as the lease was given for.
+    /// New lease duration; 0 means the duration that was granted.
     ///
     /// 0, or 100 to 86,400,000 ms.
     #[prost(uint64, tag = "2")]
     pub lease_ms: u64,
-    /// How far the worker is. An empty text keeps the last report.
+    /// Progress or checkpoint, which the next attempt also receives. Empty keeps the previous value.
     ///
     /// At most 4 KiB.
     #[prost(string, tag = "3")]
@@ -1673,7 +1678,7 @@ impl ::prost::Name for ExtendResponse {
 pub struct CompleteRequest {
     #[prost(message, optional, tag = "1")]
     pub lease: ::core::option::Option<Lease>,
-    /// What came of the task. The store keeps results in memory.
+    /// Result of the task. The store keeps results in memory.
     ///
     /// At most 64 KiB.
     #[prost(bytes = "bytes", tag = "2")]
@@ -1693,15 +1698,15 @@ impl ::prost::Name for CompleteRequest {
 pub struct FailRequest {
     #[prost(message, optional, tag = "1")]
     pub lease: ::core::option::Option<Lease>,
-    /// The store keeps 4,096 bytes: the start and the end of a longer text.
+    /// Error message. Above 4,096 bytes, only its start and end are kept.
     #[prost(string, tag = "2")]
     pub error: ::prost::alloc::string::String,
-    /// When set, replaces the back-off before the next attempt.
+    /// Delay before the next attempt, overriding the queue's backoff.
     ///
     /// At most 3,650 days.
     #[prost(uint64, optional, tag = "3")]
     pub retry_after_ms: ::core::option::Option<u64>,
-    /// Discards the task: no further attempt is made.
+    /// Dead-letter the task instead of retrying it.
     #[prost(bool, tag = "4")]
     pub discard: bool,
 }
@@ -1719,7 +1724,7 @@ impl ::prost::Name for FailRequest {
 pub struct ReleaseRequest {
     #[prost(message, optional, tag = "1")]
     pub lease: ::core::option::Option<Lease>,
-    /// Time until the task is available again. A delay counts as no attempt, either.
+    /// Delay until the task is available again.
     ///
     /// At most 3,650 days.
     #[prost(uint64, tag = "2")]
@@ -1737,7 +1742,7 @@ impl ::prost::Name for ReleaseRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SettleResponse {
-    /// Unspecified if the lease was one of a record.
+    /// New state of the task. Unspecified for a record's lease.
     #[prost(enumeration = "TaskState", tag = "1")]
     pub state: i32,
     #[prost(uint64, tag = "2")]
@@ -1768,7 +1773,7 @@ pub mod settle {
         Fail(super::FailRequest),
         #[prost(message, tag = "3")]
         Release(super::ReleaseRequest),
-        /// Starts the lease anew, so that one call renews all leases of a worker.
+        /// Renews a lease and optionally reports progress, so that one call can heartbeat all of a worker's tasks.
         #[prost(message, tag = "4")]
         Extend(super::ExtendRequest),
     }
@@ -1892,27 +1897,28 @@ impl ::prost::Name for DeleteRequest {
         "/taskstore.v1.DeleteRequest".into()
     }
 }
-/// Selects the tasks of a queue. Each member narrows the selection.
+/// Selects the tasks in a queue that match all given fields.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Filter {
-    /// The queue whose matching tasks are changed.
+    /// Queue to select tasks from.
     #[prost(string, tag = "1")]
     pub queue: ::prost::alloc::string::String,
-    /// Empty means every state that the action changes. To run tasks, it means DISCARDED.
+    /// Only tasks in these states. Empty means DISCARDED (dead-lettered) for a retry, and otherwise every state that the
+    /// action applies to.
     #[prost(enumeration = "TaskState", repeated, tag = "2")]
     pub states: ::prost::alloc::vec::Vec<i32>,
-    /// Tasks of this kind.
+    /// Only tasks of this kind.
     ///
     /// At most 128 bytes, no control characters.
     #[prost(string, tag = "3")]
     pub kind: ::prost::alloc::string::String,
-    /// Unix time in milliseconds: finished at this time or later.
+    /// Unix time in milliseconds: only tasks that finished at or after it.
     #[prost(uint64, tag = "4")]
     pub finished_from_ms: u64,
-    /// Unix time in milliseconds: finished before this time.
+    /// Unix time in milliseconds: only tasks that finished before it.
     #[prost(uint64, tag = "5")]
     pub finished_before_ms: u64,
-    /// Tasks that have all these labels.
+    /// Only tasks that have all of these labels.
     ///
     /// At most 8 items. Each at most 128 bytes, no control characters.
     #[prost(string, repeated, tag = "6")]
@@ -1928,7 +1934,7 @@ impl ::prost::Name for Filter {
         "/taskstore.v1.Filter".into()
     }
 }
-/// Either ids or a filter.
+/// Set either ids or filter.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ActRequest {
     #[prost(string, tag = "1")]
@@ -1953,13 +1959,13 @@ impl ::prost::Name for ActRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ActResponse {
-    /// A result for each id, in their order.
+    /// One result per id, in request order.
     #[prost(message, repeated, tag = "1")]
     pub results: ::prost::alloc::vec::Vec<ActResult>,
-    /// How many tasks of the filter were changed.
+    /// Number of tasks changed through the filter.
     #[prost(uint64, tag = "2")]
     pub tasks: u64,
-    /// The call ran out of time before it had reached all tasks. Send it again.
+    /// True if the call ran out of time before it reached every matching task. Repeat it to continue.
     #[prost(bool, tag = "3")]
     pub more: bool,
 }
@@ -2002,16 +2008,16 @@ impl ::prost::Name for ActResult {
 pub struct GetRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// Id of the task. In a path of HTTP it is percent-encoded.
+    /// Task id. Percent-encoded in an HTTP path.
     #[prost(string, tag = "2")]
     pub id: ::prost::alloc::string::String,
     #[prost(enumeration = "View", tag = "3")]
     pub view: i32,
-    /// When set, the member that is asked answers by itself, as soon as it has applied this revision. Otherwise
-    /// the leader answers with the newest state.
+    /// Follower read: the member that receives the request serves it as soon as it has applied this revision. If unset,
+    /// the leader serves the latest state.
     #[prost(uint64, optional, tag = "4")]
     pub min_revision: ::core::option::Option<u64>,
-    /// How long the request waits until the task is finished.
+    /// Long polling: how long to wait for the task to finish.
     ///
     /// At most 60,000 ms.
     #[prost(uint64, tag = "5")]
@@ -2033,24 +2039,24 @@ pub struct ListRequest {
     pub namespace: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub queue: ::prost::alloc::string::String,
-    /// Empty means every state.
+    /// Only tasks in these states. Empty means all.
     #[prost(enumeration = "TaskState", repeated, tag = "3")]
     pub states: ::prost::alloc::vec::Vec<i32>,
-    /// 0 means 100.
+    /// Page size; 0 means 100.
     ///
     /// At most 1,000.
     #[prost(uint32, tag = "4")]
     pub page_size: u32,
-    /// The next_page_token of the last page.
+    /// The next_page_token of the previous page.
     #[prost(string, tag = "5")]
     pub page_token: ::prost::alloc::string::String,
     #[prost(enumeration = "View", tag = "6")]
     pub view: i32,
-    /// When set, the member that is asked answers by itself, as soon as it has applied this revision. Otherwise
-    /// the leader answers with the newest state.
+    /// Follower read: the member that receives the request serves it as soon as it has applied this revision. If unset,
+    /// the leader serves the latest state.
     #[prost(uint64, optional, tag = "7")]
     pub min_revision: ::core::option::Option<u64>,
-    /// Tasks that have all these labels.
+    /// Only tasks that have all of these labels.
     ///
     /// At most 8 items. Each at most 128 bytes, no control characters.
     #[prost(string, repeated, tag = "8")]
@@ -2070,6 +2076,7 @@ impl ::prost::Name for ListRequest {
 pub struct ListResponse {
     #[prost(message, repeated, tag = "1")]
     pub tasks: ::prost::alloc::vec::Vec<Task>,
+    /// Empty on the last page. Earlier pages can be short or empty.
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
     #[prost(uint64, tag = "3")]
@@ -2089,11 +2096,11 @@ impl ::prost::Name for ListResponse {
 pub struct QueueStatsRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// Name of the queue.
+    /// Queue name.
     #[prost(string, tag = "2")]
     pub queue: ::prost::alloc::string::String,
-    /// When set, the member that is asked answers by itself, as soon as it has applied this revision. Otherwise
-    /// the leader answers with the newest state.
+    /// Follower read: the member that receives the request serves it as soon as it has applied this revision. If unset,
+    /// the leader serves the latest state.
     #[prost(uint64, optional, tag = "3")]
     pub min_revision: ::core::option::Option<u64>,
 }
@@ -2117,25 +2124,28 @@ pub struct QueueStatsResponse {
     pub running: u64,
     #[prost(uint64, tag = "4")]
     pub retryable: u64,
-    /// Finished tasks whose rows are still kept.
+    /// Completed tasks that are still retained.
     #[prost(uint64, tag = "5")]
     pub completed: u64,
+    /// Dead-lettered tasks that are still retained.
     #[prost(uint64, tag = "6")]
     pub discarded: u64,
-    /// This and the other totals count since the queue was first used.
+    /// Tasks created since the queue was first used. The other totals cover the same period.
     #[prost(uint64, tag = "7")]
     pub created_total: u64,
     #[prost(uint64, tag = "8")]
     pub completed_total: u64,
+    /// Failed attempts.
     #[prost(uint64, tag = "9")]
     pub failed_total: u64,
+    /// Lease expirations.
     #[prost(uint64, tag = "10")]
     pub abandoned_total: u64,
     #[prost(uint64, tag = "11")]
     pub discarded_total: u64,
     #[prost(uint64, tag = "12")]
     pub payload_bytes: u64,
-    /// How long the task that has been available longest could have been claimed.
+    /// Queue latency: how long the oldest available task has been claimable.
     #[prost(uint64, tag = "13")]
     pub oldest_available_ms: u64,
     #[prost(uint64, tag = "14")]
@@ -2158,22 +2168,23 @@ impl ::prost::Name for QueueStatsResponse {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListQueuesRequest {
-    /// Empty means every namespace.
+    /// Empty means all namespaces.
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// The beginning of the queues' names. Empty means every queue.
+    /// Only queues whose names start with this prefix.
     ///
     /// At most 63 bytes, no control characters.
     #[prost(string, tag = "2")]
     pub prefix: ::prost::alloc::string::String,
-    /// 0 means 100.
+    /// Page size; 0 means 100.
     ///
     /// At most 1,000.
     #[prost(uint32, tag = "3")]
     pub page_size: u32,
+    /// The next_page_token of the previous page.
     #[prost(string, tag = "4")]
     pub page_token: ::prost::alloc::string::String,
-    /// Adds the last ten minutes. If the store has more than 200 queues, it knows them for the busiest ones alone.
+    /// Include samples from the last ten minutes. With more than 200 queues, only the busiest are sampled.
     #[prost(bool, tag = "5")]
     pub recent: bool,
 }
@@ -2212,18 +2223,18 @@ pub struct ListedQueue {
     pub queue: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "3")]
     pub stats: ::core::option::Option<QueueStatsResponse>,
-    /// Oldest first.
+    /// Samples, oldest first.
     #[prost(message, repeated, tag = "4")]
     pub recent: ::prost::alloc::vec::Vec<QueueSample>,
     #[prost(bool, tag = "5")]
     pub paused: bool,
-    /// Whether the queue has rules of its own.
+    /// Whether the queue has non-default settings.
     #[prost(bool, tag = "6")]
     pub has_rules: bool,
-    /// The queue's length limit, or 0.
+    /// Queue length limit; 0 means unlimited.
     #[prost(uint64, tag = "7")]
     pub max_length: u64,
-    /// The queue's size limit, or 0.
+    /// Queue size limit; 0 means unlimited.
     #[prost(uint64, tag = "8")]
     pub max_bytes: u64,
 }
@@ -2239,7 +2250,7 @@ impl ::prost::Name for ListedQueue {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct QueueSample {
-    /// Milliseconds before the answer.
+    /// Age of the sample.
     #[prost(uint64, tag = "1")]
     pub ago_ms: u64,
     #[prost(uint64, tag = "2")]
@@ -2294,27 +2305,28 @@ pub struct ListedMember {
     pub id: u64,
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
-    /// Whether the member votes. One that was just added does not yet.
+    /// Whether the member is a voter. A new member starts as a learner.
     #[prost(bool, tag = "3")]
     pub votes: bool,
-    /// Whether the member answered within a second. If not, nothing below is known.
+    /// Whether the member responded within a second. If not, the fields below are unknown.
     #[prost(bool, tag = "4")]
     pub answers: bool,
+    /// Whether the member is the leader.
     #[prost(bool, tag = "5")]
     pub leads: bool,
-    /// Whether the member has caught up since its start and takes requests.
+    /// Readiness: whether the member has caught up since it started and serves requests.
     #[prost(bool, tag = "6")]
     pub ready: bool,
-    /// The member's disk is nearly full, and the store refuses creates.
+    /// Whether the member's disk is nearly full, so that the store rejects creates.
     #[prost(bool, tag = "7")]
     pub disk_high_water: bool,
     #[prost(string, tag = "8")]
     pub version: ::prost::alloc::string::String,
-    /// Position in the log up to which the member has applied it.
+    /// Last log index that the member has applied.
     #[prost(uint64, tag = "9")]
     pub applied_index: u64,
-    /// Unix milliseconds of the newest state that the member has put into a bucket since it started, as a backup or as
-    /// shipped log; 0 for none.
+    /// Unix time in milliseconds of the newest state that the member has uploaded since it started, as a backup or by log
+    /// shipping; 0 means none.
     #[prost(uint64, tag = "10")]
     pub backup_ms: u64,
 }
@@ -2367,14 +2379,19 @@ impl ::prost::Name for FieldLimit {
 #[repr(i32)]
 pub enum TaskState {
     Unspecified = 0,
+    /// Delayed until a later time.
     Scheduled = 1,
+    /// Ready to be claimed.
     Available = 2,
+    /// Leased to a worker.
     Running = 3,
+    /// Waiting for its next attempt.
     Retryable = 4,
     Completed = 5,
+    /// The dead-letter state: the task ran out of attempts, expired, or was discarded by its worker. Run redrives it.
     Discarded = 6,
     Cancelled = 7,
-    /// Waits for the tasks that name it as their parent.
+    /// Waiting for its dependencies: the tasks that name it as their parent.
     Pending = 8,
 }
 impl TaskState {
@@ -2414,10 +2431,11 @@ impl TaskState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum View {
-    /// The same as VIEW_BASIC.
+    /// Same as VIEW_BASIC.
     Unspecified = 0,
+    /// Omits the payload and result.
     Basic = 1,
-    /// Includes the payload and result bytes.
+    /// Includes the payload and result.
     Full = 2,
 }
 impl View {
@@ -2442,29 +2460,29 @@ impl View {
         }
     }
 }
-/// What an unfinished task waits for.
+/// Why an unfinished task is not running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Wait {
-    /// The task runs or is finished.
+    /// The task is running or finished.
     Unspecified = 0,
-    /// A worker that asks for it.
+    /// The task is next in line, and no worker has claimed it yet.
     Worker = 1,
-    /// The task's start time.
+    /// The task is delayed.
     Time = 2,
-    /// The pause before the next attempt.
+    /// The retry backoff or release delay has not elapsed.
     Retry = 3,
-    /// The tasks that name it as their parent.
+    /// The task has unfinished dependencies.
     Children = 4,
-    /// The end of the queue's pause.
+    /// The queue is paused.
     Pause = 5,
-    /// The queue runs as many tasks as its rules allow.
+    /// The queue is at its concurrency limit.
     QueueLimit = 6,
-    /// The task's group runs as many tasks as the rules of the queue allow.
+    /// The task's group is at its concurrency limit.
     GroupLimit = 7,
-    /// The queue has started as many tasks as its rules allow for now.
+    /// The queue is at its rate limit.
     Rate = 8,
-    /// Other tasks of the queue come first.
+    /// Other tasks are ahead in the queue.
     Turn = 9,
 }
 impl Wait {
@@ -2503,7 +2521,7 @@ impl Wait {
         }
     }
 }
-/// The calls of these names do the same to one task.
+/// Each action does what the method of the same name does for one task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Action {
@@ -2536,20 +2554,20 @@ impl Action {
         }
     }
 }
-/// Returns a record. The header ETag has its revision, and is weak for JSON, where an extended lease changes the
-/// answer alone. With If-None-Match, the answer to a record that still has this revision is 304.
+/// Returns a record, with its revision as the ETag. The ETag of a JSON response is weak, because extending a lease
+/// changes the body but not the revision. If-None-Match returns 304 if the revision is unchanged.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetRecordRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// The whole rest of the path.
+    /// Record key: the rest of the path.
     #[prost(string, tag = "2")]
     pub key: ::prost::alloc::string::String,
-    /// Answers with the value alone, byte by byte as it was put.
+    /// Return only the value, exactly as stored.
     #[prost(bool, tag = "3")]
     pub raw: bool,
-    /// When set, the member that is asked answers by itself, as soon as it has applied this revision. Otherwise
-    /// the leader answers with the newest state.
+    /// Follower read: the member that receives the request serves it as soon as it has applied this revision. If unset,
+    /// the leader serves the latest state.
     #[prost(uint64, optional, tag = "4")]
     pub min_revision: ::core::option::Option<u64>,
 }
@@ -2563,31 +2581,31 @@ impl ::prost::Name for GetRecordRequest {
         "/taskstore.v1.GetRecordRequest".into()
     }
 }
-/// Puts the body under a key, byte by byte, whatever its content type is.
+/// Stores the request body under a key, unchanged and regardless of its content type.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PutRecordRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// The whole rest of the path.
+    /// Record key: the rest of the path.
     #[prost(string, tag = "2")]
     pub key: ::prost::alloc::string::String,
     /// At most 256 KiB.
     #[prost(bytes = "bytes", tag = "3")]
     pub value: ::prost::bytes::Bytes,
-    /// Time after which the record is deleted; 0 means never.
+    /// Time to live (TTL); 0 means the record never expires.
     ///
     /// At most 3,650 days.
     #[prost(uint64, tag = "4")]
     pub ttl_ms: u64,
-    /// The token of your lease on the record. While a record is leased, only its holder can change it.
+    /// Your lease token. Only the holder can change a leased record.
     #[prost(uint64, tag = "5")]
     pub lease_token: u64,
-    /// Puts only if the record has this revision, or with 0 if there is no record. The headers If-Match and
-    /// If-None-Match: * say the same.
+    /// Compare-and-swap: put only if the record has this revision; 0 means only if it doesn't exist. Equivalent to the
+    /// If-Match and If-None-Match: * headers.
     #[prost(uint64, optional, tag = "6")]
     pub if_revision: ::core::option::Option<u64>,
-    /// A request that is sent again with the same id within three minutes is done once, and gets the same answer.
-    /// The header Idempotency-Key says the same.
+    /// Idempotency key: a retry with the same id within three minutes is applied once and gets the same response.
+    /// Equivalent to the Idempotency-Key header.
     ///
     /// At most 128 bytes, no control characters.
     #[prost(string, tag = "7")]
@@ -2603,22 +2621,22 @@ impl ::prost::Name for PutRecordRequest {
         "/taskstore.v1.PutRecordRequest".into()
     }
 }
-/// Deletes a record, if there is one.
+/// Deletes a record if it exists.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteRecordRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// The whole rest of the path.
+    /// Record key: the rest of the path.
     #[prost(string, tag = "2")]
     pub key: ::prost::alloc::string::String,
-    /// The token of your lease on the record. While a record is leased, only its holder can change it.
+    /// Your lease token. Only the holder can change a leased record.
     #[prost(uint64, tag = "3")]
     pub lease_token: u64,
-    /// Deletes only if the record has this revision. The header If-Match says the same.
+    /// Delete only if the record has this revision. Equivalent to the If-Match header.
     #[prost(uint64, optional, tag = "4")]
     pub if_revision: ::core::option::Option<u64>,
-    /// A request that is sent again with the same id within three minutes is done once, and gets the same answer.
-    /// The header Idempotency-Key says the same.
+    /// Idempotency key: a retry with the same id within three minutes is applied once and gets the same response.
+    /// Equivalent to the Idempotency-Key header.
     ///
     /// At most 128 bytes, no control characters.
     #[prost(string, tag = "5")]
@@ -2649,34 +2667,34 @@ impl ::prost::Name for RecordWritten {
         "/taskstore.v1.RecordWritten".into()
     }
 }
-/// Takes the lease on a record, which need not exist.
+/// Acquires the lease (a lock) on a record, which need not exist.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AcquireRecordRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// The rest of the path up to the verb.
+    /// Record key: the rest of the path, up to the verb.
     #[prost(string, tag = "2")]
     pub key: ::prost::alloc::string::String,
-    /// A name for people. A process that is restarted under the same name does not hold the lease.
+    /// Name of the holder, for display only. A process that restarts under the same name does not hold the lease.
     ///
     /// At most 128 bytes, no control characters.
     #[prost(string, tag = "3")]
     pub holder: ::prost::alloc::string::String,
-    /// 0 means 30,000.
+    /// Lease duration; 0 means 30 s.
     ///
     /// 0, or 100 to 86,400,000 ms.
     #[prost(uint64, tag = "4")]
     pub lease_ms: u64,
-    /// Deletes the record when the lease ends. Otherwise its value stays for the next holder.
+    /// Ephemeral record: delete it when the lease ends. Otherwise its value is kept for the next holder.
     #[prost(bool, tag = "5")]
     pub drop: bool,
-    /// How long the request waits until the record is free.
+    /// How long to wait for the record to become free.
     ///
     /// At most 60,000 ms.
     #[prost(uint64, tag = "6")]
     pub wait_ms: u64,
-    /// A request that is sent again with the same id within three minutes is done once, and gets the same answer.
-    /// The header Idempotency-Key says the same.
+    /// Idempotency key: a retry with the same id within three minutes is applied once and gets the same response.
+    /// Equivalent to the Idempotency-Key header.
     ///
     /// At most 128 bytes, no control characters.
     #[prost(string, tag = "7")]
@@ -2694,9 +2712,10 @@ impl ::prost::Name for AcquireRecordRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RecordAcquired {
+    /// Fencing token of the lease.
     #[prost(uint64, tag = "1")]
     pub lease_token: u64,
-    /// What is left of the lease. A request that is sent again can get 0: the lease has ended.
+    /// Remaining lease duration. A retried request gets 0 if the lease has already ended.
     #[prost(uint64, tag = "2")]
     pub lease_ms: u64,
 }
@@ -2710,12 +2729,12 @@ impl ::prost::Name for RecordAcquired {
         "/taskstore.v1.RecordAcquired".into()
     }
 }
-/// Ends your lease on a record.
+/// Releases your lease on a record.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReleaseRecordRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// The rest of the path up to the verb.
+    /// Record key: the rest of the path, up to the verb.
     #[prost(string, tag = "2")]
     pub key: ::prost::alloc::string::String,
     #[prost(uint64, tag = "3")]
@@ -2731,66 +2750,66 @@ impl ::prost::Name for ReleaseRecordRequest {
         "/taskstore.v1.ReleaseRecordRequest".into()
     }
 }
-/// 0 means the default, which is no limit where nothing else is said.
+/// Queue settings. 0 selects the default, which is unlimited unless stated otherwise.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct QueueRules {
-    /// Attempts of tasks that name none. The default is 40. This holds for tasks that are created from now on.
+    /// Maximum attempts before a task is dead-lettered, for new tasks that don't set their own. Defaults to 40.
     ///
     /// At most 1,000.
     #[prost(uint32, tag = "1")]
     pub attempts_max: u32,
-    /// How many leases of a task may run out before it is discarded. The default is 5, or the attempts of
-    /// the task if it has more.
+    /// Maximum lease expirations before a task is dead-lettered. Defaults to 5, or to the task's maximum attempts if that
+    /// is higher.
     ///
     /// At most 1,000.
     #[prost(uint32, tag = "2")]
     pub crashes_max: u32,
-    /// The wait after a first failure, which doubles with each further one. The default is a second.
+    /// Initial backoff: the delay after the first failure, doubled after each further one. Defaults to 1 second.
     ///
     /// At most 3,650 days.
     #[prost(uint64, tag = "3")]
     pub retry_ms_first: u64,
-    /// The longest such wait. The default is an hour.
+    /// Maximum backoff between attempts. Defaults to 1 hour.
     ///
     /// At most 3,650 days.
     #[prost(uint64, tag = "4")]
     pub retry_ms_max: u64,
-    /// Tasks that run at a time.
+    /// Concurrency limit: the maximum number of running tasks, across all workers.
     #[prost(uint32, tag = "5")]
     pub running_max: u32,
-    /// Tasks of one group that run at a time.
+    /// Concurrency limit per group: the maximum number of running tasks in each group.
     #[prost(uint32, tag = "6")]
     pub group_running_max: u32,
-    /// Tasks that start within a period.
+    /// Rate limit: the maximum number of attempts started per period, in a sliding window.
     ///
     /// At most 1,000,000.
     #[prost(uint32, tag = "7")]
     pub starts_max: u32,
-    /// The length of this period. The default is a second.
+    /// Rate limit period. Defaults to 1 second.
     ///
     /// At most 1 day.
     #[prost(uint64, tag = "8")]
     pub starts_per_ms: u64,
-    /// How long completed tasks are kept. The default is a day. A store that is nearly full keeps them for
-    /// less.
+    /// Retention: how long completed tasks are kept. Defaults to 1 day. A nearly full store removes them sooner.
     ///
     /// At most 90 days.
     #[prost(uint64, tag = "9")]
     pub keep_ms: u64,
-    /// How many completed tasks are kept for longer than a minute. By default, as many as the bound allows.
+    /// Retention count: how many completed tasks are kept for longer than a minute. Defaults to the maximum.
     ///
     /// At most 1,000,000.
     #[prost(uint64, tag = "10")]
     pub keep_tasks: u64,
-    /// The tasks of a group run one by one, in the order of their creation. One that has failed keeps its place, and those
-    /// behind it wait until it is finished. This can change only while the queue has no unfinished tasks.
+    /// FIFO groups: run each group's tasks one at a time, in creation order. A failed task blocks its group until it
+    /// finishes. Can be changed only while the queue has no unfinished tasks.
     #[prost(bool, tag = "11")]
     pub ordered: bool,
     /// Queue length limit: the maximum number of unfinished tasks, including running ones. A create that would exceed it
-    /// is rejected with QUEUE_FULL.
+    /// is rejected with QUEUE_FULL; retries and redrives never are.
     #[prost(uint64, tag = "12")]
     pub max_length: u64,
-    /// Queue size limit: the maximum total payload size of the unfinished tasks, in bytes.
+    /// Queue size limit: the maximum total payload size of the unfinished tasks. A create that would exceed it is rejected
+    /// with QUEUE_FULL, or with TOO_LARGE if its payload alone does.
     #[prost(uint64, tag = "13")]
     pub max_bytes: u64,
 }
@@ -2812,6 +2831,7 @@ pub struct Queue {
     pub queue: ::prost::alloc::string::String,
     #[prost(bool, tag = "3")]
     pub paused: bool,
+    /// Queue settings.
     #[prost(message, optional, tag = "4")]
     pub rules: ::core::option::Option<QueueRules>,
     #[prost(message, optional, tag = "5")]
@@ -2831,7 +2851,7 @@ impl ::prost::Name for Queue {
 pub struct GetQueueRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// Name of the queue.
+    /// Queue name.
     #[prost(string, tag = "2")]
     pub queue: ::prost::alloc::string::String,
 }
@@ -2898,14 +2918,15 @@ impl ::prost::Name for ResumeQueueRequest {
         "/taskstore.v1.ResumeQueueRequest".into()
     }
 }
-/// The answer has the queue as it is then. One with very many tasks can still have some: send the request again.
+/// The response shows the queue afterwards. A very large queue may still have tasks, and then keeps its settings and
+/// pause: repeat the request.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteQueueRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub queue: ::prost::alloc::string::String,
-    /// Also deletes tasks that are not finished. Otherwise the store refuses to delete a queue that has any.
+    /// Also delete unfinished tasks. Otherwise the request is rejected if the queue has any.
     #[prost(bool, tag = "3")]
     pub with_tasks: bool,
 }
@@ -2921,25 +2942,24 @@ impl ::prost::Name for DeleteQueueRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Record {
-    /// 1 to 512 bytes of UTF-8 without control characters. Keys that start with $ belong to the store.
+    /// 1 to 512 bytes of UTF-8, no control characters. Keys that start with $ are reserved.
     #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
     #[prost(bytes = "bytes", tag = "2")]
     pub value: ::prost::bytes::Bytes,
-    /// The revision grows with every change of the record, but for the extension of its lease.
+    /// Increases with every change to the record, except a lease extension.
     #[prost(uint64, tag = "3")]
     pub revision: u64,
-    /// Unix time in milliseconds at which the record is deleted; 0 means never. A leased record is kept until its lease
-    /// ends.
+    /// Unix time in milliseconds at which the record expires; 0 means never. A leased record is kept until its lease ends.
     #[prost(uint64, tag = "4")]
     pub expires_ms: u64,
-    /// The name that the holder of the lease gave itself. It is only shown.
+    /// Name of the lease holder, for display only.
     #[prost(string, tag = "5")]
     pub holder: ::prost::alloc::string::String,
-    /// The fencing token of the lease; 0 while the record is free.
+    /// Fencing token of the lease; 0 if the record is not leased.
     #[prost(uint64, tag = "6")]
     pub lease_token: u64,
-    /// What is left of the lease; 0 while the record is free.
+    /// Remaining lease duration; 0 if the record is not leased.
     #[prost(uint64, tag = "7")]
     pub lease_ms: u64,
 }
@@ -2960,8 +2980,8 @@ pub struct GetRecordsRequest {
     /// 1 to 1,000 items.
     #[prost(string, repeated, tag = "2")]
     pub keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// When set, the member that is asked answers by itself, as soon as it has applied this revision. Otherwise
-    /// the leader answers with the newest state.
+    /// Follower read: the member that receives the request serves it as soon as it has applied this revision. If unset,
+    /// the leader serves the latest state.
     #[prost(uint64, optional, tag = "3")]
     pub min_revision: ::core::option::Option<u64>,
 }
@@ -2977,10 +2997,10 @@ impl ::prost::Name for GetRecordsRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetRecordsResponse {
-    /// The records, in the order of the keys.
+    /// The records, in request order.
     #[prost(message, repeated, tag = "1")]
     pub records: ::prost::alloc::vec::Vec<Record>,
-    /// The revision of the store at that moment.
+    /// Store revision of the snapshot.
     #[prost(uint64, tag = "2")]
     pub revision: u64,
 }
@@ -2998,23 +3018,24 @@ impl ::prost::Name for GetRecordsResponse {
 pub struct ListRecordsRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// Empty means all records of the namespace.
+    /// Key prefix. Empty means all records in the namespace.
     ///
     /// At most 512 bytes, no control characters.
     #[prost(string, tag = "2")]
     pub prefix: ::prost::alloc::string::String,
-    /// Starts with the last key.
+    /// Sort by key in descending order.
     #[prost(bool, tag = "3")]
     pub descending: bool,
-    /// 0 means 100. A page of large values may have fewer records.
+    /// Page size; 0 means 100. A page of large values may be shorter.
     ///
     /// At most 1,000.
     #[prost(uint32, tag = "4")]
     pub page_size: u32,
+    /// The next_page_token of the previous page.
     #[prost(string, tag = "5")]
     pub page_token: ::prost::alloc::string::String,
-    /// When set, the member that is asked answers by itself, as soon as it has applied this revision. Otherwise
-    /// the leader answers with the newest state.
+    /// Follower read: the member that receives the request serves it as soon as it has applied this revision. If unset,
+    /// the leader serves the latest state.
     #[prost(uint64, optional, tag = "6")]
     pub min_revision: ::core::option::Option<u64>,
 }
@@ -3035,8 +3056,7 @@ pub struct ListRecordsResponse {
     /// Empty on the last page.
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
-    /// The revision of the store when this page was read. To follow the records from here on, ask for the
-    /// changes after the revision of the first page.
+    /// Store revision at which this page was read. To watch the records, request changes after the first page's revision.
     #[prost(uint64, tag = "3")]
     pub revision: u64,
 }
@@ -3054,19 +3074,20 @@ impl ::prost::Name for ListRecordsResponse {
 pub struct WriteRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// A write that is sent again with the same id within three minutes is done once, and gets the same answer.
-    /// Empty: the first member that receives the write makes an id, and sending it again is a new write.
+    /// Idempotency key: a retry with the same id within three minutes is applied once and gets the same response. Without
+    /// one, a retry is a new transaction.
     ///
     /// At most 128 bytes, no control characters.
     #[prost(string, tag = "2")]
     pub request_id: ::prost::alloc::string::String,
-    /// All conditions must hold before anything is done.
+    /// Preconditions, which must all hold.
     #[prost(message, repeated, tag = "3")]
     pub conditions: ::prost::alloc::vec::Vec<Condition>,
-    /// 1,000 conditions and effects at most. No two effects may change the same record or task.
+    /// Operations to apply, at most 1,000 including the conditions. No two may change the same record or task. Queue
+    /// limits apply to the net effect on each queue.
     #[prost(message, repeated, tag = "4")]
     pub effects: ::prost::alloc::vec::Vec<Effect>,
-    /// How long the write waits until it can be done. 0 answers at once.
+    /// How long to wait until the transaction can commit; 0 means respond immediately.
     ///
     /// At most 60,000 ms.
     #[prost(uint64, tag = "5")]
@@ -3091,10 +3112,10 @@ pub struct Condition {
 pub mod condition {
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Condition {
-        /// The record has not changed, or does not exist.
+        /// Compare-and-swap: the record has this revision, or does not exist.
         #[prost(message, tag = "1")]
         Record(super::RecordIs),
-        /// The lease on a task or record is still held. A leased record can be changed only under this condition.
+        /// The lease on a task or record is still held. Required to change a leased record.
         #[prost(message, tag = "2")]
         Lease(super::Lease),
     }
@@ -3113,7 +3134,7 @@ impl ::prost::Name for Condition {
 pub struct RecordIs {
     #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
-    /// 0 means that there is no such record.
+    /// Expected revision; 0 means that the record must not exist.
     #[prost(uint64, tag = "2")]
     pub revision: u64,
 }
@@ -3146,7 +3167,8 @@ pub mod effect {
         Acquire(super::Acquire),
         #[prost(message, tag = "5")]
         Create(super::CreateTask),
-        /// Settles a task, or extends or releases a lease.
+        /// Settles a task, or extends or releases a lease. From feature level 6, an extend can report progress, which
+        /// commits a checkpoint atomically with the other effects.
         #[prost(message, tag = "6")]
         Settle(super::Settle),
     }
@@ -3161,7 +3183,7 @@ impl ::prost::Name for Effect {
         "/taskstore.v1.Effect".into()
     }
 }
-/// Sets the value of a record. The store keeps values in memory.
+/// Sets a record's value. The store keeps values in memory.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Put {
     #[prost(string, tag = "1")]
@@ -3169,7 +3191,7 @@ pub struct Put {
     /// At most 256 KiB.
     #[prost(bytes = "bytes", tag = "2")]
     pub value: ::prost::bytes::Bytes,
-    /// Time after which the record is deleted; 0 means never.
+    /// Time to live (TTL); 0 means the record never expires.
     ///
     /// At most 3,650 days.
     #[prost(uint64, tag = "3")]
@@ -3185,7 +3207,7 @@ impl ::prost::Name for Put {
         "/taskstore.v1.Put".into()
     }
 }
-/// Deletes a record, if there is one.
+/// Deletes a record if it exists.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Delete {
     #[prost(string, tag = "1")]
@@ -3201,18 +3223,18 @@ impl ::prost::Name for Delete {
         "/taskstore.v1.Delete".into()
     }
 }
-/// Adds to the decimal number that is the record's value. A record that does not exist counts as 0.
+/// Atomic counter: adds to a record whose value is a decimal integer. A missing record counts as 0.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Add {
     #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
-    /// May be negative.
+    /// Amount to add. May be negative.
     #[prost(sint64, tag = "2")]
     pub by: i64,
-    /// The write is not done if the sum would be greater.
+    /// Upper limit: the transaction does not commit if the sum would exceed it.
     #[prost(sint64, optional, tag = "3")]
     pub max: ::core::option::Option<i64>,
-    /// Time after which the record is deleted, counted from the first add; 0 means never.
+    /// Time to live (TTL), measured from the first add; 0 means the record never expires.
     ///
     /// At most 3,650 days.
     #[prost(uint64, tag = "4")]
@@ -3228,22 +3250,22 @@ impl ::prost::Name for Add {
         "/taskstore.v1.Add".into()
     }
 }
-/// Takes the lease on a record, which need not exist. The revision of the write is the lease token.
+/// Acquires the lease (a lock) on a record, which need not exist. The transaction's revision is the lease token.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Acquire {
     #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
-    /// A name for people. A process that is restarted under the same name does not hold the lease.
+    /// Name of the holder, for display only. A process that restarts under the same name does not hold the lease.
     ///
     /// At most 128 bytes, no control characters.
     #[prost(string, tag = "2")]
     pub holder: ::prost::alloc::string::String,
-    /// 0 means 30,000.
+    /// Lease duration; 0 means 30 s.
     ///
     /// 0, or 100 to 86,400,000 ms.
     #[prost(uint64, tag = "3")]
     pub lease_ms: u64,
-    /// Deletes the record when the lease ends. Otherwise its value stays for the next holder.
+    /// Ephemeral record: delete it when the lease ends. Otherwise its value is kept for the next holder.
     #[prost(bool, tag = "4")]
     pub drop: bool,
 }
@@ -3262,7 +3284,7 @@ impl ::prost::Name for Acquire {
 pub struct CreateTask {
     #[prost(string, tag = "1")]
     pub queue: ::prost::alloc::string::String,
-    /// The id must be given.
+    /// The task. Its id is required.
     #[prost(message, optional, tag = "2")]
     pub task: ::core::option::Option<NewTask>,
 }
@@ -3278,17 +3300,17 @@ impl ::prost::Name for CreateTask {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WriteResponse {
-    /// Whether everything was done. Otherwise nothing was: a condition did not hold, a record was leased by
-    /// another holder, or a sum was too great.
+    /// Whether the transaction committed. If not, nothing changed: a condition failed, a record was leased by another
+    /// holder, or a counter would have exceeded its limit.
     #[prost(bool, tag = "1")]
     pub done: bool,
-    /// The revision of everything that the write changed, and the token of each lease that it took.
+    /// Revision of everything that the transaction changed, and the token of each lease that it acquired.
     #[prost(uint64, tag = "2")]
     pub revision: u64,
-    /// The new value of each add.
+    /// New value of each counter.
     #[prost(sint64, repeated, tag = "3")]
     pub added: ::prost::alloc::vec::Vec<i64>,
-    /// The records that stood in the way. One that does not exist is left out.
+    /// The conflicting records, if they exist.
     #[prost(message, repeated, tag = "4")]
     pub found: ::prost::alloc::vec::Vec<Record>,
 }
@@ -3306,20 +3328,20 @@ impl ::prost::Name for WriteResponse {
 pub struct ChangesRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// Empty means all records of the namespace.
+    /// Key prefix. Empty means all records in the namespace.
     ///
     /// At most 512 bytes, no control characters.
     #[prost(string, tag = "2")]
     pub prefix: ::prost::alloc::string::String,
-    /// The revision of the last answer, or of the first page of a list.
+    /// The revision from the previous response, or from the first page of a list.
     #[prost(uint64, tag = "3")]
     pub after_revision: u64,
-    /// How long the request waits for a first change.
+    /// Long polling: how long to wait for the first change.
     ///
     /// At most 60,000 ms.
     #[prost(uint64, tag = "4")]
     pub wait_ms: u64,
-    /// The last_key of the last answer.
+    /// The last_key from the previous response.
     #[prost(string, tag = "5")]
     pub after_key: ::prost::alloc::string::String,
 }
@@ -3335,16 +3357,16 @@ impl ::prost::Name for ChangesRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ChangesResponse {
-    /// The changes, in the order of their revisions.
+    /// The changes, in revision order.
     #[prost(message, repeated, tag = "1")]
     pub changes: ::prost::alloc::vec::Vec<Change>,
-    /// Where the next request continues.
+    /// The after_revision for the next request.
     #[prost(uint64, tag = "2")]
     pub revision: u64,
-    /// Whether there are further changes already.
+    /// Whether more changes are already available.
     #[prost(bool, tag = "3")]
     pub more: bool,
-    /// Set when the answer ends between two changes of the same revision.
+    /// Set if the response ends between two changes with the same revision.
     #[prost(string, tag = "4")]
     pub last_key: ::prost::alloc::string::String,
 }
@@ -3360,7 +3382,7 @@ impl ::prost::Name for ChangesResponse {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Change {
-    /// A removed record has only its key and the revision of its removal.
+    /// The record. A deleted one is a tombstone, with only its key and the revision of the deletion.
     #[prost(message, optional, tag = "1")]
     pub record: ::core::option::Option<Record>,
     #[prost(bool, tag = "2")]
@@ -3397,10 +3419,10 @@ pub struct Schedule {
     /// Unix time in milliseconds of the next tick; 0 while the schedule is paused.
     #[prost(uint64, tag = "9")]
     pub next_ms: u64,
-    /// The last tick that has created a task; 0 before the first.
+    /// Unix time in milliseconds of the last tick that created a task; 0 before the first.
     #[prost(uint64, tag = "10")]
     pub last_ms: u64,
-    /// The id of that task: the name of the schedule, a dash and last_ms.
+    /// Id of that task: the schedule name, a dash and last_ms.
     #[prost(string, tag = "11")]
     pub last_id: ::prost::alloc::string::String,
 }
@@ -3418,7 +3440,7 @@ impl ::prost::Name for Schedule {
 pub struct GetScheduleRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// Name of the schedule.
+    /// Schedule name.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
 }
@@ -3432,32 +3454,32 @@ impl ::prost::Name for GetScheduleRequest {
         "/taskstore.v1.GetScheduleRequest".into()
     }
 }
-/// Either cron or every_ms says when the schedule ticks. Each tick creates a task. Of the ticks that a store without a
-/// leader or without room has missed, the first is made up for.
+/// Set either cron or every_ms. Each tick creates a task. If ticks are missed because there is no leader, or the store
+/// or queue is full, only the first is caught up.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetScheduleRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// The same characters as a namespace.
+    /// Schedule name, in the same format as a namespace.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
-    /// The queue that gets the tasks.
+    /// Queue that receives the tasks.
     #[prost(string, tag = "3")]
     pub queue: ::prost::alloc::string::String,
-    /// Minute, hour, day of the month, month and day of the week, such as 30 2 * * \*.
+    /// Cron expression: minute, hour, day of month, month and day of week, such as 30 2 * * \*.
     #[prost(string, tag = "4")]
     pub cron: ::prost::alloc::string::String,
-    /// The IANA name of the time zone in which cron is read, such as Europe/Berlin. Empty means UTC.
+    /// IANA time zone of the cron expression, such as Europe/Berlin. Defaults to UTC.
     #[prost(string, tag = "5")]
     pub time_zone: ::prost::alloc::string::String,
-    /// Time between two ticks; at least 1,000. The first tick comes this time after the schedule was set.
+    /// Interval between ticks, at least 1 second. The first tick is one interval after the schedule is set.
     #[prost(uint64, tag = "6")]
     pub every_ms: u64,
-    /// What each tick creates, without id, not_before_ms and parent. The payload has at most 65,536 bytes. With a
-    /// unique_key, a tick creates nothing while another task of the queue waits with the key.
+    /// Task template, without id, not_before_ms, start_by_ms or parent, and with a payload of at most 64 KiB. With a
+    /// unique_key, a tick is skipped while a task with that key is waiting in the queue.
     #[prost(message, optional, tag = "7")]
     pub task: ::core::option::Option<NewTask>,
-    /// A paused schedule does not tick. What it misses is not made up for.
+    /// Pause the schedule. Ticks missed while it is paused are not caught up.
     #[prost(bool, tag = "8")]
     pub paused: bool,
 }
@@ -3475,7 +3497,7 @@ impl ::prost::Name for SetScheduleRequest {
 pub struct DeleteScheduleRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// Name of the schedule.
+    /// Schedule name.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
 }
@@ -3491,7 +3513,7 @@ impl ::prost::Name for DeleteScheduleRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteScheduleResponse {
-    /// Whether there was such a schedule.
+    /// Whether the schedule existed.
     #[prost(bool, tag = "1")]
     pub deleted: bool,
 }
@@ -3509,9 +3531,10 @@ impl ::prost::Name for DeleteScheduleResponse {
 pub struct RunScheduleRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
+    /// Schedule name.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
-    /// The id of the task. Without one the store makes one, and the call is not safe to retry.
+    /// Task id, which makes the call idempotent. Generated if empty.
     #[prost(string, tag = "3")]
     pub id: ::prost::alloc::string::String,
 }
@@ -3529,11 +3552,12 @@ impl ::prost::Name for RunScheduleRequest {
 pub struct ListSchedulesRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
-    /// 0 means 100.
+    /// Page size; 0 means 100.
     ///
     /// At most 1,000.
     #[prost(uint32, tag = "2")]
     pub page_size: u32,
+    /// The next_page_token of the previous page.
     #[prost(string, tag = "3")]
     pub page_token: ::prost::alloc::string::String,
 }

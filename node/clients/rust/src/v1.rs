@@ -94,8 +94,8 @@ pub mod admin_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Sends the member's own view at once, then again whenever something in it flips, at most every 100 ms. At
-        /// the latest after 5 s it sends the view again as a sign of life.
+        /// Streams the member's status: immediately, then on every change (at most every 100 ms), and at least every 5 s as a
+        /// heartbeat.
         pub async fn watch_status(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::WatchStatusRequest>,
@@ -120,7 +120,7 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("taskstore.v1.Admin", "WatchStatus"));
             self.inner.server_streaming(req, path, codec).await
         }
-        /// Stamps an empty volume, once. All four values must equal the member's own arguments.
+        /// Writes the member's identity to an empty volume, once. All four values must match the member's own arguments.
         pub async fn format(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::FormatRequest>,
@@ -144,7 +144,7 @@ pub mod admin_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Admin", "Format"));
             self.inner.unary(req, path, codec).await
         }
-        /// Forms the cluster from the whole first voter set. An identical repeat answers OK.
+        /// Bootstraps the cluster with the complete initial voter set. Idempotent.
         pub async fn initialize(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::InitializeRequest>,
@@ -169,7 +169,8 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("taskstore.v1.Admin", "Initialize"));
             self.inner.unary(req, path, codec).await
         }
-        /// Answers when the new configuration is committed and uniform, or says that it is still joint.
+        /// Changes the Raft membership. Responds when the new configuration is committed and uniform, or reports that it is
+        /// still joint.
         pub async fn change_membership(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::ChangeMembershipRequest>,
@@ -194,7 +195,7 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("taskstore.v1.Admin", "ChangeMembership"));
             self.inner.unary(req, path, codec).await
         }
-        /// Reserves ids for new members through the log. The same operation id gets the same member ids.
+        /// Reserves ids for new members through the log. Idempotent by operation id.
         pub async fn reserve_members(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::ReserveMembersRequest>,
@@ -219,7 +220,7 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("taskstore.v1.Admin", "ReserveMembers"));
             self.inner.unary(req, path, codec).await
         }
-        /// Answers when another member leads, or with an error when none took over in time.
+        /// Leadership transfer: responds when another member is the leader, or fails if none takes over in time.
         pub async fn transfer_leader(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::TransferLeaderRequest>,
@@ -244,8 +245,8 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("taskstore.v1.Admin", "TransferLeader"));
             self.inner.unary(req, path, codec).await
         }
-        /// Fences the member, or ends its fencing. A fenced member answers no client and does not lead, but stays a
-        /// voter and replicates. The setting survives restarts; a repeat changes nothing.
+        /// Fences or unfences the member. A fenced member serves no clients and is never the leader, but remains a voter and
+        /// keeps replicating. Persists across restarts. Idempotent.
         pub async fn set_fenced(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::SetFencedRequest>,
@@ -270,9 +271,8 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("taskstore.v1.Admin", "SetFenced"));
             self.inner.unary(req, path, codec).await
         }
-        /// Raises the feature level of the store; only the leader can. The request is refused, and the answer
-        /// names a member, unless every member knows the level. From then on no member that knows only lower levels
-        /// starts. Asking for a level that is already reached changes nothing.
+        /// Raises the store's feature level. Leader only. Rejected, naming a member, unless every member supports the level.
+        /// Afterwards, members that don't support it cannot start. Idempotent.
         pub async fn raise_feature_level(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::RaiseFeatureLevelRequest>,
@@ -297,7 +297,7 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("taskstore.v1.Admin", "RaiseFeatureLevel"));
             self.inner.unary(req, path, codec).await
         }
-        /// Writes a snapshot now and answers when it is durable.
+        /// Takes a snapshot now, and responds when it is durable.
         pub async fn snapshot(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::SnapshotRequest>,
@@ -322,9 +322,8 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("taskstore.v1.Admin", "Snapshot"));
             self.inner.unary(req, path, codec).await
         }
-        /// Writes a backup of this member's newest state and reports progress until the backup is verified and
-        /// complete. A repeat under the same name, to any member, reports the existing backup. The work ends when the
-        /// caller disconnects.
+        /// Backs up this member's latest state, and streams progress until the backup is complete and verified. Repeating the
+        /// name, on any member, reports the existing backup. Cancelled if the caller disconnects.
         pub async fn backup(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::BackupRequest>,
@@ -348,7 +347,7 @@ pub mod admin_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Admin", "Backup"));
             self.inner.server_streaming(req, path, codec).await
         }
-        /// Checks that this member may write, read, create once, list and delete at a destination.
+        /// Checks that this member can write, read, conditionally create, list and delete objects at a destination.
         pub async fn check_destination(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::CheckDestinationRequest>,
@@ -373,9 +372,9 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("taskstore.v1.Admin", "CheckDestination"));
             self.inner.unary(req, path, codec).await
         }
-        /// Makes this member ship committed entries behind a backup until it is told otherwise or ends. A request
-        /// without a destination stops the shipping. The stream reports progress; shipping goes on when the caller
-        /// disconnects.
+        /// Starts log shipping, for point-in-time restore: this member uploads committed entries on top of a base backup until
+        /// it exits or gets another request. A request without a destination stops it. The stream reports progress; shipping
+        /// continues if the caller disconnects.
         pub async fn ship_log(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::ShipLogRequest>,
@@ -400,7 +399,7 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("taskstore.v1.Admin", "ShipLog"));
             self.inner.server_streaming(req, path, codec).await
         }
-        /// Deletes those backups of this cluster's own lineage that need not be kept, but never the newest one.
+        /// Applies backup retention to this cluster's lineage. Never deletes the newest backup.
         pub async fn prune_backups(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::PruneBackupsRequest>,
@@ -425,8 +424,8 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("taskstore.v1.Admin", "PruneBackups"));
             self.inner.unary(req, path, codec).await
         }
-        /// Sets who may do what at the client port; only the leader can. A founder that is asked before Initialize keeps the
-        /// rules, and serves nobody until they hold. Starts at feature level 5.
+        /// Sets the access rules (RBAC) of the client port. Leader only, except that a founding member accepts them before
+        /// Initialize, and then serves no clients until they take effect. Requires feature level 5.
         pub async fn set_access(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::SetAccessRequest>,
@@ -472,8 +471,8 @@ pub mod admin_server {
             >
             + std::marker::Send
             + 'static;
-        /// Sends the member's own view at once, then again whenever something in it flips, at most every 100 ms. At
-        /// the latest after 5 s it sends the view again as a sign of life.
+        /// Streams the member's status: immediately, then on every change (at most every 100 ms), and at least every 5 s as a
+        /// heartbeat.
         async fn watch_status(
             &self,
             request: tonic::Request<crate::v1::WatchStatusRequest>,
@@ -481,7 +480,7 @@ pub mod admin_server {
             tonic::Response<Self::WatchStatusStream>,
             tonic::Status,
         >;
-        /// Stamps an empty volume, once. All four values must equal the member's own arguments.
+        /// Writes the member's identity to an empty volume, once. All four values must match the member's own arguments.
         async fn format(
             &self,
             request: tonic::Request<crate::v1::FormatRequest>,
@@ -489,7 +488,7 @@ pub mod admin_server {
             tonic::Response<crate::v1::FormatResponse>,
             tonic::Status,
         >;
-        /// Forms the cluster from the whole first voter set. An identical repeat answers OK.
+        /// Bootstraps the cluster with the complete initial voter set. Idempotent.
         async fn initialize(
             &self,
             request: tonic::Request<crate::v1::InitializeRequest>,
@@ -497,7 +496,8 @@ pub mod admin_server {
             tonic::Response<crate::v1::InitializeResponse>,
             tonic::Status,
         >;
-        /// Answers when the new configuration is committed and uniform, or says that it is still joint.
+        /// Changes the Raft membership. Responds when the new configuration is committed and uniform, or reports that it is
+        /// still joint.
         async fn change_membership(
             &self,
             request: tonic::Request<crate::v1::ChangeMembershipRequest>,
@@ -505,7 +505,7 @@ pub mod admin_server {
             tonic::Response<crate::v1::ChangeMembershipResponse>,
             tonic::Status,
         >;
-        /// Reserves ids for new members through the log. The same operation id gets the same member ids.
+        /// Reserves ids for new members through the log. Idempotent by operation id.
         async fn reserve_members(
             &self,
             request: tonic::Request<crate::v1::ReserveMembersRequest>,
@@ -513,7 +513,7 @@ pub mod admin_server {
             tonic::Response<crate::v1::ReserveMembersResponse>,
             tonic::Status,
         >;
-        /// Answers when another member leads, or with an error when none took over in time.
+        /// Leadership transfer: responds when another member is the leader, or fails if none takes over in time.
         async fn transfer_leader(
             &self,
             request: tonic::Request<crate::v1::TransferLeaderRequest>,
@@ -521,8 +521,8 @@ pub mod admin_server {
             tonic::Response<crate::v1::TransferLeaderResponse>,
             tonic::Status,
         >;
-        /// Fences the member, or ends its fencing. A fenced member answers no client and does not lead, but stays a
-        /// voter and replicates. The setting survives restarts; a repeat changes nothing.
+        /// Fences or unfences the member. A fenced member serves no clients and is never the leader, but remains a voter and
+        /// keeps replicating. Persists across restarts. Idempotent.
         async fn set_fenced(
             &self,
             request: tonic::Request<crate::v1::SetFencedRequest>,
@@ -530,9 +530,8 @@ pub mod admin_server {
             tonic::Response<crate::v1::SetFencedResponse>,
             tonic::Status,
         >;
-        /// Raises the feature level of the store; only the leader can. The request is refused, and the answer
-        /// names a member, unless every member knows the level. From then on no member that knows only lower levels
-        /// starts. Asking for a level that is already reached changes nothing.
+        /// Raises the store's feature level. Leader only. Rejected, naming a member, unless every member supports the level.
+        /// Afterwards, members that don't support it cannot start. Idempotent.
         async fn raise_feature_level(
             &self,
             request: tonic::Request<crate::v1::RaiseFeatureLevelRequest>,
@@ -540,7 +539,7 @@ pub mod admin_server {
             tonic::Response<crate::v1::RaiseFeatureLevelResponse>,
             tonic::Status,
         >;
-        /// Writes a snapshot now and answers when it is durable.
+        /// Takes a snapshot now, and responds when it is durable.
         async fn snapshot(
             &self,
             request: tonic::Request<crate::v1::SnapshotRequest>,
@@ -554,14 +553,13 @@ pub mod admin_server {
             >
             + std::marker::Send
             + 'static;
-        /// Writes a backup of this member's newest state and reports progress until the backup is verified and
-        /// complete. A repeat under the same name, to any member, reports the existing backup. The work ends when the
-        /// caller disconnects.
+        /// Backs up this member's latest state, and streams progress until the backup is complete and verified. Repeating the
+        /// name, on any member, reports the existing backup. Cancelled if the caller disconnects.
         async fn backup(
             &self,
             request: tonic::Request<crate::v1::BackupRequest>,
         ) -> std::result::Result<tonic::Response<Self::BackupStream>, tonic::Status>;
-        /// Checks that this member may write, read, create once, list and delete at a destination.
+        /// Checks that this member can write, read, conditionally create, list and delete objects at a destination.
         async fn check_destination(
             &self,
             request: tonic::Request<crate::v1::CheckDestinationRequest>,
@@ -575,14 +573,14 @@ pub mod admin_server {
             >
             + std::marker::Send
             + 'static;
-        /// Makes this member ship committed entries behind a backup until it is told otherwise or ends. A request
-        /// without a destination stops the shipping. The stream reports progress; shipping goes on when the caller
-        /// disconnects.
+        /// Starts log shipping, for point-in-time restore: this member uploads committed entries on top of a base backup until
+        /// it exits or gets another request. A request without a destination stops it. The stream reports progress; shipping
+        /// continues if the caller disconnects.
         async fn ship_log(
             &self,
             request: tonic::Request<crate::v1::ShipLogRequest>,
         ) -> std::result::Result<tonic::Response<Self::ShipLogStream>, tonic::Status>;
-        /// Deletes those backups of this cluster's own lineage that need not be kept, but never the newest one.
+        /// Applies backup retention to this cluster's lineage. Never deletes the newest backup.
         async fn prune_backups(
             &self,
             request: tonic::Request<crate::v1::PruneBackupsRequest>,
@@ -590,8 +588,8 @@ pub mod admin_server {
             tonic::Response<crate::v1::PruneBackupsResponse>,
             tonic::Status,
         >;
-        /// Sets who may do what at the client port; only the leader can. A founder that is asked before Initialize keeps the
-        /// rules, and serves nobody until they hold. Starts at feature level 5.
+        /// Sets the access rules (RBAC) of the client port. Leader only, except that a founding member accepts them before
+        /// Initialize, and then serves no clients until they take effect. Requires feature level 5.
         async fn set_access(
             &self,
             request: tonic::Request<crate::v1::SetAccessRequest>,
@@ -1359,7 +1357,7 @@ pub mod calls_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Spares a program that calls often the cost of a request for each call. The Rust client uses this service by itself.
+    /// Avoids the overhead of one HTTP/2 request per call. The Rust client uses it automatically.
     #[derive(Debug, Clone)]
     pub struct CallsClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -1440,11 +1438,11 @@ pub mod calls_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Makes each call as it arrives, beside the others, and answers it once it is done. A call that fails leaves the
-        /// others alone. A connection may have 1,024 calls without an answer; further ones are refused with QUOTA.
+        /// Runs calls concurrently as they arrive, and responds to each when it finishes. A failed call does not affect the
+        /// others. A connection may have 1,024 calls in flight; more are rejected with QUOTA.
         ///
-        /// A member that stops answers the calls that it has begun, and then ends the stream with the status OK: it has not
-        /// begun those without an answer. After any other end they may have been done.
+        /// On graceful shutdown, a member responds to the calls it has started and ends the stream with status OK, so calls
+        /// without a response were never started. If the stream ends in any other way, their outcome is unknown.
         pub async fn make(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = crate::v1::CallRequest>,
@@ -1487,17 +1485,17 @@ pub mod calls_server {
             >
             + std::marker::Send
             + 'static;
-        /// Makes each call as it arrives, beside the others, and answers it once it is done. A call that fails leaves the
-        /// others alone. A connection may have 1,024 calls without an answer; further ones are refused with QUOTA.
+        /// Runs calls concurrently as they arrive, and responds to each when it finishes. A failed call does not affect the
+        /// others. A connection may have 1,024 calls in flight; more are rejected with QUOTA.
         ///
-        /// A member that stops answers the calls that it has begun, and then ends the stream with the status OK: it has not
-        /// begun those without an answer. After any other end they may have been done.
+        /// On graceful shutdown, a member responds to the calls it has started and ends the stream with status OK, so calls
+        /// without a response were never started. If the stream ends in any other way, their outcome is unknown.
         async fn make(
             &self,
             request: tonic::Request<tonic::Streaming<crate::v1::CallRequest>>,
         ) -> std::result::Result<tonic::Response<Self::MakeStream>, tonic::Status>;
     }
-    /// Spares a program that calls often the cost of a request for each call. The Rust client uses this service by itself.
+    /// Avoids the overhead of one HTTP/2 request per call. The Rust client uses it automatically.
     #[derive(Debug)]
     pub struct CallsServer<T> {
         inner: Arc<T>,
@@ -1673,8 +1671,8 @@ pub mod tasks_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Every call is safe to retry: a create by its id, a claim by its claim id, a settle by its lease token.
-    /// Errors carry google.rpc.ErrorInfo (domain "taskstore.dev") with a reason of the error table in docs/tasks.md.
+    /// Every call is idempotent, and so safe to retry: a create by its task id, a claim by its claim id, a settle by its
+    /// lease token. Errors carry google.rpc.ErrorInfo with the domain "taskstore.dev"; docs/tasks.md lists the reasons.
     #[derive(Debug, Clone)]
     pub struct TasksClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -1755,7 +1753,7 @@ pub mod tasks_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Creates a task. The same task may be sent again.
+        /// Creates a task. Idempotent if the task has an id.
         pub async fn create(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::CreateRequest>,
@@ -1779,7 +1777,7 @@ pub mod tasks_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Tasks", "Create"));
             self.inner.unary(req, path, codec).await
         }
-        /// Items succeed or fail one by one. The results are in the order of the request.
+        /// Creates several tasks. Each succeeds or fails on its own, and the results are in request order.
         pub async fn create_batch(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::CreateBatchRequest>,
@@ -1804,7 +1802,7 @@ pub mod tasks_client {
                 .insert(GrpcMethod::new("taskstore.v1.Tasks", "CreateBatch"));
             self.inner.unary(req, path, codec).await
         }
-        /// Waits up to wait_ms for a first task. An empty answer is not an error.
+        /// Leases available tasks to a worker. Long-polls for up to wait_ms; an empty response is not an error.
         pub async fn claim(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::ClaimRequest>,
@@ -1826,7 +1824,7 @@ pub mod tasks_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Tasks", "Claim"));
             self.inner.unary(req, path, codec).await
         }
-        /// Starts the lease anew, so that it goes on for its whole length from now.
+        /// Renews a lease (a heartbeat) for its full duration, and optionally reports progress.
         pub async fn extend(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::ExtendRequest>,
@@ -1850,7 +1848,7 @@ pub mod tasks_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Tasks", "Extend"));
             self.inner.unary(req, path, codec).await
         }
-        /// Finishes a task, with a result.
+        /// Marks a task as completed and stores its result.
         pub async fn complete(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::CompleteRequest>,
@@ -1875,7 +1873,7 @@ pub mod tasks_client {
                 .insert(GrpcMethod::new("taskstore.v1.Tasks", "Complete"));
             self.inner.unary(req, path, codec).await
         }
-        /// Ends an attempt. The task is tried again later, or discarded after its last attempt.
+        /// Fails the current attempt. The task is retried with exponential backoff, or dead-lettered after its last attempt.
         pub async fn fail(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::FailRequest>,
@@ -1897,7 +1895,7 @@ pub mod tasks_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Tasks", "Fail"));
             self.inner.unary(req, path, codec).await
         }
-        /// Gives a task back, at once or after a delay. That counts as no attempt.
+        /// Returns a task to its queue, immediately or after a delay, without using up an attempt.
         pub async fn release(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::ReleaseRequest>,
@@ -1922,7 +1920,8 @@ pub mod tasks_client {
                 .insert(GrpcMethod::new("taskstore.v1.Tasks", "Release"));
             self.inner.unary(req, path, codec).await
         }
-        /// Items succeed or fail one by one. The results are in the order of the request.
+        /// Completes, fails, releases or extends several leases. Each succeeds or fails on its own, and the results are in
+        /// request order.
         pub async fn settle_batch(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::SettleBatchRequest>,
@@ -1947,7 +1946,8 @@ pub mod tasks_client {
                 .insert(GrpcMethod::new("taskstore.v1.Tasks", "SettleBatch"));
             self.inner.unary(req, path, codec).await
         }
-        /// Runs a task now. A discarded or cancelled one starts anew with all its attempts.
+        /// Retries a task now. A dead-lettered or cancelled task is redriven with all its attempts, and an expired one loses
+        /// its expiration.
         pub async fn run(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::RunRequest>,
@@ -1969,7 +1969,7 @@ pub mod tasks_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Tasks", "Run"));
             self.inner.unary(req, path, codec).await
         }
-        /// Keeps a task from running. If a worker has it, the worker loses its lease.
+        /// Cancels a task. If it is running, its worker loses the lease.
         pub async fn cancel(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::CancelRequest>,
@@ -1993,7 +1993,7 @@ pub mod tasks_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Tasks", "Cancel"));
             self.inner.unary(req, path, codec).await
         }
-        /// Forgets a task at once, whatever its state was. Its id is free again.
+        /// Deletes a task in any state and frees its id.
         pub async fn delete(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::DeleteRequest>,
@@ -2017,7 +2017,7 @@ pub mod tasks_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Tasks", "Delete"));
             self.inner.unary(req, path, codec).await
         }
-        /// Runs, cancels or deletes many tasks. Items succeed or fail one by one. The results are in the order of the ids.
+        /// Bulk action: retries, cancels or deletes tasks by id or by filter. Each succeeds or fails on its own.
         pub async fn act(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::ActRequest>,
@@ -2039,7 +2039,7 @@ pub mod tasks_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Tasks", "Act"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns a task, also a finished one while its row is kept.
+        /// Returns a task. A finished task can be read until its retention ends.
         pub async fn get(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::GetRequest>,
@@ -2058,7 +2058,7 @@ pub mod tasks_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Tasks", "Get"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the tasks of a queue in the order of their creation, page by page.
+        /// Lists a queue's tasks in creation order. Paginated.
         pub async fn list(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::ListRequest>,
@@ -2080,7 +2080,7 @@ pub mod tasks_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Tasks", "List"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the numbers of tasks in a queue.
+        /// Returns a queue's task counts.
         pub async fn queue_stats(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::QueueStatsRequest>,
@@ -2105,7 +2105,7 @@ pub mod tasks_client {
                 .insert(GrpcMethod::new("taskstore.v1.Tasks", "QueueStats"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the queues with the numbers of their tasks, in the order of their names, page by page.
+        /// Lists queues with their task counts, sorted by name. Paginated.
         pub async fn list_queues(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::ListQueuesRequest>,
@@ -2130,7 +2130,7 @@ pub mod tasks_client {
                 .insert(GrpcMethod::new("taskstore.v1.Tasks", "ListQueues"));
             self.inner.unary(req, path, codec).await
         }
-        /// Asks all members of the store about themselves. It needs no leader.
+        /// Returns the status of every cluster member. Works without a leader.
         pub async fn list_members(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::ListMembersRequest>,
@@ -2170,7 +2170,7 @@ pub mod tasks_server {
     /// Generated trait containing gRPC methods that should be implemented for use with TasksServer.
     #[async_trait]
     pub trait Tasks: std::marker::Send + std::marker::Sync + 'static {
-        /// Creates a task. The same task may be sent again.
+        /// Creates a task. Idempotent if the task has an id.
         async fn create(
             &self,
             request: tonic::Request<crate::v1::CreateRequest>,
@@ -2178,7 +2178,7 @@ pub mod tasks_server {
             tonic::Response<crate::v1::CreateResponse>,
             tonic::Status,
         >;
-        /// Items succeed or fail one by one. The results are in the order of the request.
+        /// Creates several tasks. Each succeeds or fails on its own, and the results are in request order.
         async fn create_batch(
             &self,
             request: tonic::Request<crate::v1::CreateBatchRequest>,
@@ -2186,7 +2186,7 @@ pub mod tasks_server {
             tonic::Response<crate::v1::CreateBatchResponse>,
             tonic::Status,
         >;
-        /// Waits up to wait_ms for a first task. An empty answer is not an error.
+        /// Leases available tasks to a worker. Long-polls for up to wait_ms; an empty response is not an error.
         async fn claim(
             &self,
             request: tonic::Request<crate::v1::ClaimRequest>,
@@ -2194,7 +2194,7 @@ pub mod tasks_server {
             tonic::Response<crate::v1::ClaimResponse>,
             tonic::Status,
         >;
-        /// Starts the lease anew, so that it goes on for its whole length from now.
+        /// Renews a lease (a heartbeat) for its full duration, and optionally reports progress.
         async fn extend(
             &self,
             request: tonic::Request<crate::v1::ExtendRequest>,
@@ -2202,7 +2202,7 @@ pub mod tasks_server {
             tonic::Response<crate::v1::ExtendResponse>,
             tonic::Status,
         >;
-        /// Finishes a task, with a result.
+        /// Marks a task as completed and stores its result.
         async fn complete(
             &self,
             request: tonic::Request<crate::v1::CompleteRequest>,
@@ -2210,7 +2210,7 @@ pub mod tasks_server {
             tonic::Response<crate::v1::SettleResponse>,
             tonic::Status,
         >;
-        /// Ends an attempt. The task is tried again later, or discarded after its last attempt.
+        /// Fails the current attempt. The task is retried with exponential backoff, or dead-lettered after its last attempt.
         async fn fail(
             &self,
             request: tonic::Request<crate::v1::FailRequest>,
@@ -2218,7 +2218,7 @@ pub mod tasks_server {
             tonic::Response<crate::v1::SettleResponse>,
             tonic::Status,
         >;
-        /// Gives a task back, at once or after a delay. That counts as no attempt.
+        /// Returns a task to its queue, immediately or after a delay, without using up an attempt.
         async fn release(
             &self,
             request: tonic::Request<crate::v1::ReleaseRequest>,
@@ -2226,7 +2226,8 @@ pub mod tasks_server {
             tonic::Response<crate::v1::SettleResponse>,
             tonic::Status,
         >;
-        /// Items succeed or fail one by one. The results are in the order of the request.
+        /// Completes, fails, releases or extends several leases. Each succeeds or fails on its own, and the results are in
+        /// request order.
         async fn settle_batch(
             &self,
             request: tonic::Request<crate::v1::SettleBatchRequest>,
@@ -2234,7 +2235,8 @@ pub mod tasks_server {
             tonic::Response<crate::v1::SettleBatchResponse>,
             tonic::Status,
         >;
-        /// Runs a task now. A discarded or cancelled one starts anew with all its attempts.
+        /// Retries a task now. A dead-lettered or cancelled task is redriven with all its attempts, and an expired one loses
+        /// its expiration.
         async fn run(
             &self,
             request: tonic::Request<crate::v1::RunRequest>,
@@ -2242,7 +2244,7 @@ pub mod tasks_server {
             tonic::Response<crate::v1::SettleResponse>,
             tonic::Status,
         >;
-        /// Keeps a task from running. If a worker has it, the worker loses its lease.
+        /// Cancels a task. If it is running, its worker loses the lease.
         async fn cancel(
             &self,
             request: tonic::Request<crate::v1::CancelRequest>,
@@ -2250,7 +2252,7 @@ pub mod tasks_server {
             tonic::Response<crate::v1::SettleResponse>,
             tonic::Status,
         >;
-        /// Forgets a task at once, whatever its state was. Its id is free again.
+        /// Deletes a task in any state and frees its id.
         async fn delete(
             &self,
             request: tonic::Request<crate::v1::DeleteRequest>,
@@ -2258,17 +2260,17 @@ pub mod tasks_server {
             tonic::Response<crate::v1::SettleResponse>,
             tonic::Status,
         >;
-        /// Runs, cancels or deletes many tasks. Items succeed or fail one by one. The results are in the order of the ids.
+        /// Bulk action: retries, cancels or deletes tasks by id or by filter. Each succeeds or fails on its own.
         async fn act(
             &self,
             request: tonic::Request<crate::v1::ActRequest>,
         ) -> std::result::Result<tonic::Response<crate::v1::ActResponse>, tonic::Status>;
-        /// Returns a task, also a finished one while its row is kept.
+        /// Returns a task. A finished task can be read until its retention ends.
         async fn get(
             &self,
             request: tonic::Request<crate::v1::GetRequest>,
         ) -> std::result::Result<tonic::Response<crate::v1::Task>, tonic::Status>;
-        /// Returns the tasks of a queue in the order of their creation, page by page.
+        /// Lists a queue's tasks in creation order. Paginated.
         async fn list(
             &self,
             request: tonic::Request<crate::v1::ListRequest>,
@@ -2276,7 +2278,7 @@ pub mod tasks_server {
             tonic::Response<crate::v1::ListResponse>,
             tonic::Status,
         >;
-        /// Returns the numbers of tasks in a queue.
+        /// Returns a queue's task counts.
         async fn queue_stats(
             &self,
             request: tonic::Request<crate::v1::QueueStatsRequest>,
@@ -2284,7 +2286,7 @@ pub mod tasks_server {
             tonic::Response<crate::v1::QueueStatsResponse>,
             tonic::Status,
         >;
-        /// Returns the queues with the numbers of their tasks, in the order of their names, page by page.
+        /// Lists queues with their task counts, sorted by name. Paginated.
         async fn list_queues(
             &self,
             request: tonic::Request<crate::v1::ListQueuesRequest>,
@@ -2292,7 +2294,7 @@ pub mod tasks_server {
             tonic::Response<crate::v1::ListQueuesResponse>,
             tonic::Status,
         >;
-        /// Asks all members of the store about themselves. It needs no leader.
+        /// Returns the status of every cluster member. Works without a leader.
         async fn list_members(
             &self,
             request: tonic::Request<crate::v1::ListMembersRequest>,
@@ -2301,8 +2303,8 @@ pub mod tasks_server {
             tonic::Status,
         >;
     }
-    /// Every call is safe to retry: a create by its id, a claim by its claim id, a settle by its lease token.
-    /// Errors carry google.rpc.ErrorInfo (domain "taskstore.dev") with a reason of the error table in docs/tasks.md.
+    /// Every call is idempotent, and so safe to retry: a create by its task id, a claim by its claim id, a settle by its
+    /// lease token. Errors carry google.rpc.ErrorInfo with the domain "taskstore.dev"; docs/tasks.md lists the reasons.
     #[derive(Debug)]
     pub struct TasksServer<T> {
         inner: Arc<T>,
@@ -3173,7 +3175,7 @@ pub mod queues_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Every call is safe to retry.
+    /// Every call is idempotent.
     #[derive(Debug, Clone)]
     pub struct QueuesClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -3254,7 +3256,7 @@ pub mod queues_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Returns the rules of a queue and the numbers of its tasks.
+        /// Returns a queue's settings and task counts.
         pub async fn get(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::GetQueueRequest>,
@@ -3273,8 +3275,8 @@ pub mod queues_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Queues", "Get"));
             self.inner.unary(req, path, codec).await
         }
-        /// Sets all rules of a queue. Those that are left out go back to their defaults, but a paused queue stays paused.
-        /// The queue need not have tasks yet.
+        /// Replaces a queue's settings, creating the queue if necessary. Omitted settings revert to their defaults. A paused
+        /// queue stays paused.
         pub async fn set(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::SetQueueRequest>,
@@ -3293,7 +3295,7 @@ pub mod queues_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Queues", "Set"));
             self.inner.unary(req, path, codec).await
         }
-        /// Gives no more tasks to workers. Running tasks go on, and new ones are accepted.
+        /// Pauses a queue, so that claims return none of its tasks. Running tasks continue, and new tasks are accepted.
         pub async fn pause(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::PauseQueueRequest>,
@@ -3314,7 +3316,7 @@ pub mod queues_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Queues", "Pause"));
             self.inner.unary(req, path, codec).await
         }
-        /// Ends a pause.
+        /// Resumes a paused queue.
         pub async fn resume(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::ResumeQueueRequest>,
@@ -3336,7 +3338,8 @@ pub mod queues_client {
                 .insert(GrpcMethod::new("taskstore.v1.Queues", "Resume"));
             self.inner.unary(req, path, codec).await
         }
-        /// Deletes a queue with its rules and its finished tasks. A queue without rules goes by itself with its last task.
+        /// Deletes a queue with its settings and finished tasks. An interrupted delete keeps the settings and the pause;
+        /// repeat it to finish. A queue without settings is removed automatically when it is empty.
         pub async fn delete(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::DeleteQueueRequest>,
@@ -3373,34 +3376,35 @@ pub mod queues_server {
     /// Generated trait containing gRPC methods that should be implemented for use with QueuesServer.
     #[async_trait]
     pub trait Queues: std::marker::Send + std::marker::Sync + 'static {
-        /// Returns the rules of a queue and the numbers of its tasks.
+        /// Returns a queue's settings and task counts.
         async fn get(
             &self,
             request: tonic::Request<crate::v1::GetQueueRequest>,
         ) -> std::result::Result<tonic::Response<crate::v1::Queue>, tonic::Status>;
-        /// Sets all rules of a queue. Those that are left out go back to their defaults, but a paused queue stays paused.
-        /// The queue need not have tasks yet.
+        /// Replaces a queue's settings, creating the queue if necessary. Omitted settings revert to their defaults. A paused
+        /// queue stays paused.
         async fn set(
             &self,
             request: tonic::Request<crate::v1::SetQueueRequest>,
         ) -> std::result::Result<tonic::Response<crate::v1::Queue>, tonic::Status>;
-        /// Gives no more tasks to workers. Running tasks go on, and new ones are accepted.
+        /// Pauses a queue, so that claims return none of its tasks. Running tasks continue, and new tasks are accepted.
         async fn pause(
             &self,
             request: tonic::Request<crate::v1::PauseQueueRequest>,
         ) -> std::result::Result<tonic::Response<crate::v1::Queue>, tonic::Status>;
-        /// Ends a pause.
+        /// Resumes a paused queue.
         async fn resume(
             &self,
             request: tonic::Request<crate::v1::ResumeQueueRequest>,
         ) -> std::result::Result<tonic::Response<crate::v1::Queue>, tonic::Status>;
-        /// Deletes a queue with its rules and its finished tasks. A queue without rules goes by itself with its last task.
+        /// Deletes a queue with its settings and finished tasks. An interrupted delete keeps the settings and the pause;
+        /// repeat it to finish. A queue without settings is removed automatically when it is empty.
         async fn delete(
             &self,
             request: tonic::Request<crate::v1::DeleteQueueRequest>,
         ) -> std::result::Result<tonic::Response<crate::v1::Queue>, tonic::Status>;
     }
-    /// Every call is safe to retry.
+    /// Every call is idempotent.
     #[derive(Debug)]
     pub struct QueuesServer<T> {
         inner: Arc<T>,
@@ -3753,7 +3757,7 @@ pub mod records_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Every call is safe to retry: a write by its request id, and the others change nothing.
+    /// Every call is safe to retry: a transaction is idempotent by its request id, and the other calls are read-only.
     #[derive(Debug, Clone)]
     pub struct RecordsClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -3834,7 +3838,7 @@ pub mod records_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Returns the records of these keys, all as they were at one moment. Keys without a record are left out.
+        /// Returns the records with these keys, from one consistent snapshot. Missing keys are omitted.
         pub async fn get(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::GetRecordsRequest>,
@@ -3856,7 +3860,7 @@ pub mod records_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Records", "Get"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the records whose keys start with a prefix, in the order of their keys, page by page.
+        /// Lists records by key prefix, sorted by key. Paginated.
         pub async fn list(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::ListRecordsRequest>,
@@ -3880,7 +3884,7 @@ pub mod records_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Records", "List"));
             self.inner.unary(req, path, codec).await
         }
-        /// Checks conditions on records and tasks, and then changes records and tasks: all of it, or nothing.
+        /// Transaction: checks conditions, then changes records and tasks atomically.
         pub async fn write(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::WriteRequest>,
@@ -3905,8 +3909,8 @@ pub mod records_client {
                 .insert(GrpcMethod::new("taskstore.v1.Records", "Write"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns each record that has changed since a revision once, as it is now. Waits up to wait_ms for a first
-        /// change. Intermediate values may be skipped.
+        /// Watch: returns the current state of each record that changed after a revision, so intermediate values may be
+        /// skipped. Long-polls for up to wait_ms.
         pub async fn changes(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::ChangesRequest>,
@@ -3946,7 +3950,7 @@ pub mod records_server {
     /// Generated trait containing gRPC methods that should be implemented for use with RecordsServer.
     #[async_trait]
     pub trait Records: std::marker::Send + std::marker::Sync + 'static {
-        /// Returns the records of these keys, all as they were at one moment. Keys without a record are left out.
+        /// Returns the records with these keys, from one consistent snapshot. Missing keys are omitted.
         async fn get(
             &self,
             request: tonic::Request<crate::v1::GetRecordsRequest>,
@@ -3954,7 +3958,7 @@ pub mod records_server {
             tonic::Response<crate::v1::GetRecordsResponse>,
             tonic::Status,
         >;
-        /// Returns the records whose keys start with a prefix, in the order of their keys, page by page.
+        /// Lists records by key prefix, sorted by key. Paginated.
         async fn list(
             &self,
             request: tonic::Request<crate::v1::ListRecordsRequest>,
@@ -3962,7 +3966,7 @@ pub mod records_server {
             tonic::Response<crate::v1::ListRecordsResponse>,
             tonic::Status,
         >;
-        /// Checks conditions on records and tasks, and then changes records and tasks: all of it, or nothing.
+        /// Transaction: checks conditions, then changes records and tasks atomically.
         async fn write(
             &self,
             request: tonic::Request<crate::v1::WriteRequest>,
@@ -3970,8 +3974,8 @@ pub mod records_server {
             tonic::Response<crate::v1::WriteResponse>,
             tonic::Status,
         >;
-        /// Returns each record that has changed since a revision once, as it is now. Waits up to wait_ms for a first
-        /// change. Intermediate values may be skipped.
+        /// Watch: returns the current state of each record that changed after a revision, so intermediate values may be
+        /// skipped. Long-polls for up to wait_ms.
         async fn changes(
             &self,
             request: tonic::Request<crate::v1::ChangesRequest>,
@@ -3980,7 +3984,7 @@ pub mod records_server {
             tonic::Status,
         >;
     }
-    /// Every call is safe to retry: a write by its request id, and the others change nothing.
+    /// Every call is safe to retry: a transaction is idempotent by its request id, and the other calls are read-only.
     #[derive(Debug)]
     pub struct RecordsServer<T> {
         inner: Arc<T>,
@@ -4286,7 +4290,7 @@ pub mod schedules_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Every call is safe to retry.
+    /// Every call is idempotent.
     #[derive(Debug, Clone)]
     pub struct SchedulesClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -4389,8 +4393,7 @@ pub mod schedules_client {
                 .insert(GrpcMethod::new("taskstore.v1.Schedules", "Get"));
             self.inner.unary(req, path, codec).await
         }
-        /// Creates a schedule, or changes all of it. The next tick stays the same unless cron, time_zone, every_ms or paused
-        /// change.
+        /// Creates or replaces a schedule. The next tick moves only if cron, time_zone, every_ms or paused changes.
         pub async fn set(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::SetScheduleRequest>,
@@ -4412,7 +4415,7 @@ pub mod schedules_client {
                 .insert(GrpcMethod::new("taskstore.v1.Schedules", "Set"));
             self.inner.unary(req, path, codec).await
         }
-        /// Deletes a schedule, if there is one. Tasks that it has created stay.
+        /// Deletes a schedule if it exists. Tasks that it has created remain.
         pub async fn delete(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::DeleteScheduleRequest>,
@@ -4437,7 +4440,7 @@ pub mod schedules_client {
                 .insert(GrpcMethod::new("taskstore.v1.Schedules", "Delete"));
             self.inner.unary(req, path, codec).await
         }
-        /// Creates a task of a schedule now. The schedule goes on as before, and may be paused.
+        /// Triggers a schedule now, even if it is paused. Its next tick is unaffected.
         pub async fn run(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::RunScheduleRequest>,
@@ -4462,7 +4465,7 @@ pub mod schedules_client {
                 .insert(GrpcMethod::new("taskstore.v1.Schedules", "Run"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the schedules of a namespace in the order of their names, page by page.
+        /// Lists a namespace's schedules, sorted by name. Paginated.
         pub async fn list(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::ListSchedulesRequest>,
@@ -4507,13 +4510,12 @@ pub mod schedules_server {
             &self,
             request: tonic::Request<crate::v1::GetScheduleRequest>,
         ) -> std::result::Result<tonic::Response<crate::v1::Schedule>, tonic::Status>;
-        /// Creates a schedule, or changes all of it. The next tick stays the same unless cron, time_zone, every_ms or paused
-        /// change.
+        /// Creates or replaces a schedule. The next tick moves only if cron, time_zone, every_ms or paused changes.
         async fn set(
             &self,
             request: tonic::Request<crate::v1::SetScheduleRequest>,
         ) -> std::result::Result<tonic::Response<crate::v1::Schedule>, tonic::Status>;
-        /// Deletes a schedule, if there is one. Tasks that it has created stay.
+        /// Deletes a schedule if it exists. Tasks that it has created remain.
         async fn delete(
             &self,
             request: tonic::Request<crate::v1::DeleteScheduleRequest>,
@@ -4521,7 +4523,7 @@ pub mod schedules_server {
             tonic::Response<crate::v1::DeleteScheduleResponse>,
             tonic::Status,
         >;
-        /// Creates a task of a schedule now. The schedule goes on as before, and may be paused.
+        /// Triggers a schedule now, even if it is paused. Its next tick is unaffected.
         async fn run(
             &self,
             request: tonic::Request<crate::v1::RunScheduleRequest>,
@@ -4529,7 +4531,7 @@ pub mod schedules_server {
             tonic::Response<crate::v1::CreateResponse>,
             tonic::Status,
         >;
-        /// Returns the schedules of a namespace in the order of their names, page by page.
+        /// Lists a namespace's schedules, sorted by name. Paginated.
         async fn list(
             &self,
             request: tonic::Request<crate::v1::ListSchedulesRequest>,
@@ -4538,7 +4540,7 @@ pub mod schedules_server {
             tonic::Status,
         >;
     }
-    /// Every call is safe to retry.
+    /// Every call is idempotent.
     #[derive(Debug)]
     pub struct SchedulesServer<T> {
         inner: Arc<T>,
@@ -5056,91 +5058,91 @@ impl crate::method::Paged for ListSchedulesRequest {
     fn next(page: &ListSchedulesResponse) -> &str { &page.next_page_token }
 }
 impl crate::TaskStoreClient {
-    /// Starts the lease anew, so that it goes on for its whole length from now.
+    /// Renews a lease (a heartbeat) for its full duration, and optionally reports progress.
     pub async fn extend(&self, request: ExtendRequest) -> Result<ExtendResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Finishes a task, with a result.
+    /// Marks a task as completed and stores its result.
     pub async fn complete(&self, request: CompleteRequest) -> Result<SettleResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Ends an attempt. The task is tried again later, or discarded after its last attempt.
+    /// Fails the current attempt. The task is retried with exponential backoff, or dead-lettered after its last attempt.
     pub async fn fail(&self, request: FailRequest) -> Result<SettleResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Gives a task back, at once or after a delay. That counts as no attempt.
+    /// Returns a task to its queue, immediately or after a delay, without using up an attempt.
     pub async fn release(&self, request: ReleaseRequest) -> Result<SettleResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Items succeed or fail one by one. The results are in the order of the request.
+    /// Completes, fails, releases or extends several leases. Each succeeds or fails on its own, and the results are in request order.
     pub async fn settle_batch(&self, request: SettleBatchRequest) -> Result<SettleBatchResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Runs a task now. A discarded or cancelled one starts anew with all its attempts.
+    /// Retries a task now. A dead-lettered or cancelled task is redriven with all its attempts, and an expired one loses its expiration.
     pub async fn run(&self, request: RunRequest) -> Result<SettleResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Keeps a task from running. If a worker has it, the worker loses its lease.
+    /// Cancels a task. If it is running, its worker loses the lease.
     pub async fn cancel(&self, request: CancelRequest) -> Result<SettleResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Forgets a task at once, whatever its state was. Its id is free again.
+    /// Deletes a task in any state and frees its id.
     pub async fn delete(&self, request: DeleteRequest) -> Result<SettleResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Runs, cancels or deletes many tasks. Items succeed or fail one by one. The results are in the order of the ids.
+    /// Bulk action: retries, cancels or deletes tasks by id or by filter. Each succeeds or fails on its own.
     pub async fn act(&self, request: ActRequest) -> Result<ActResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Returns a task, also a finished one while its row is kept.
+    /// Returns a task. A finished task can be read until its retention ends.
     pub async fn get(&self, request: GetRequest) -> Result<Task, crate::CallError> {
         self.call(request).await
     }
-    /// Returns the tasks of a queue in the order of their creation, page by page.
+    /// Lists a queue's tasks in creation order. Paginated.
     pub async fn list(&self, request: ListRequest) -> Result<ListResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Returns the numbers of tasks in a queue.
+    /// Returns a queue's task counts.
     pub async fn queue_stats(&self, request: QueueStatsRequest) -> Result<QueueStatsResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Returns the queues with the numbers of their tasks, in the order of their names, page by page.
+    /// Lists queues with their task counts, sorted by name. Paginated.
     pub async fn list_queues(&self, request: ListQueuesRequest) -> Result<ListQueuesResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Asks all members of the store about themselves. It needs no leader.
+    /// Returns the status of every cluster member. Works without a leader.
     pub async fn list_members(&self, request: ListMembersRequest) -> Result<ListMembersResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Returns the rules of a queue and the numbers of its tasks.
+    /// Returns a queue's settings and task counts.
     pub async fn get_queue(&self, request: GetQueueRequest) -> Result<Queue, crate::CallError> {
         self.call(request).await
     }
-    /// Sets all rules of a queue. Those that are left out go back to their defaults, but a paused queue stays paused. The queue need not have tasks yet.
+    /// Replaces a queue's settings, creating the queue if necessary. Omitted settings revert to their defaults. A paused queue stays paused.
     pub async fn set_queue(&self, request: SetQueueRequest) -> Result<Queue, crate::CallError> {
         self.call(request).await
     }
-    /// Gives no more tasks to workers. Running tasks go on, and new ones are accepted.
+    /// Pauses a queue, so that claims return none of its tasks. Running tasks continue, and new tasks are accepted.
     pub async fn pause_queue(&self, request: PauseQueueRequest) -> Result<Queue, crate::CallError> {
         self.call(request).await
     }
-    /// Ends a pause.
+    /// Resumes a paused queue.
     pub async fn resume_queue(&self, request: ResumeQueueRequest) -> Result<Queue, crate::CallError> {
         self.call(request).await
     }
-    /// Deletes a queue with its rules and its finished tasks. A queue without rules goes by itself with its last task.
+    /// Deletes a queue with its settings and finished tasks. An interrupted delete keeps the settings and the pause; repeat it to finish. A queue without settings is removed automatically when it is empty.
     pub async fn delete_queue(&self, request: DeleteQueueRequest) -> Result<Queue, crate::CallError> {
         self.call(request).await
     }
-    /// Returns the records of these keys, all as they were at one moment. Keys without a record are left out.
+    /// Returns the records with these keys, from one consistent snapshot. Missing keys are omitted.
     pub async fn get_records(&self, request: GetRecordsRequest) -> Result<GetRecordsResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Returns the records whose keys start with a prefix, in the order of their keys, page by page.
+    /// Lists records by key prefix, sorted by key. Paginated.
     pub async fn list_records(&self, request: ListRecordsRequest) -> Result<ListRecordsResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Returns each record that has changed since a revision once, as it is now. Waits up to wait_ms for a first change. Intermediate values may be skipped.
+    /// Watch: returns the current state of each record that changed after a revision, so intermediate values may be skipped. Long-polls for up to wait_ms.
     pub async fn changes(&self, request: ChangesRequest) -> Result<ChangesResponse, crate::CallError> {
         self.call(request).await
     }
@@ -5148,19 +5150,19 @@ impl crate::TaskStoreClient {
     pub async fn get_schedule(&self, request: GetScheduleRequest) -> Result<Schedule, crate::CallError> {
         self.call(request).await
     }
-    /// Creates a schedule, or changes all of it. The next tick stays the same unless cron, time_zone, every_ms or paused change.
+    /// Creates or replaces a schedule. The next tick moves only if cron, time_zone, every_ms or paused changes.
     pub async fn set_schedule(&self, request: SetScheduleRequest) -> Result<Schedule, crate::CallError> {
         self.call(request).await
     }
-    /// Deletes a schedule, if there is one. Tasks that it has created stay.
+    /// Deletes a schedule if it exists. Tasks that it has created remain.
     pub async fn delete_schedule(&self, request: DeleteScheduleRequest) -> Result<DeleteScheduleResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Creates a task of a schedule now. The schedule goes on as before, and may be paused.
+    /// Triggers a schedule now, even if it is paused. Its next tick is unaffected.
     pub async fn run_schedule(&self, request: RunScheduleRequest) -> Result<CreateResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Returns the schedules of a namespace in the order of their names, page by page.
+    /// Lists a namespace's schedules, sorted by name. Paginated.
     pub async fn list_schedules(&self, request: ListSchedulesRequest) -> Result<ListSchedulesResponse, crate::CallError> {
         self.call(request).await
     }
