@@ -1,5 +1,5 @@
 //! Connects to one member's admin port over mutual TLS 1.3. The name in the member's certificate is synthetic
-//! (`m<n>.i<incarnation>.<cluster id>.taskstore`) and independent of the dialled address.
+//! (`m<n>.i<incarnation>.<cluster id>.taskstore`) and independent of the dialed address.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -16,17 +16,15 @@ use tonic::body::Body;
 use tower::Service;
 
 pub use crate::tls::{ClientTls, ConnectError};
-use crate::tls::{Dialler, client_config, in_time, unreachable};
+use crate::tls::{TlsDialer, client_config, unreachable, with_dial_timeout};
 use crate::v1::admin_client::AdminClient;
 
-/// Silence after which a peer is pinged, and the time it has to answer. A status stream of a vanished member
-/// ends within their sum.
-const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(5);
+/// The status stream of a dead member fails within the sum of these two.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 const WINDOW_BYTES: u32 = 1 << 20;
 
-/// A client that uses one connection. Once the connection is lost, every call fails and the caller must connect
-/// again.
+/// A client on a single connection. It does not reconnect: once the connection is lost, every call fails.
 pub type Client = AdminClient<Connection>;
 
 /// Connects to `address`, given as `host:port`.
@@ -35,12 +33,11 @@ pub async fn connect(
     server_name: &str,
     tls: ClientTls,
 ) -> Result<Client, ConnectError> {
-    let stream = dialler(server_name, &tls)?.dial(address).await?;
-    speak(stream, address).await
+    let stream = dialer(server_name, &tls)?.dial(address).await?;
+    start_http2(stream, address).await
 }
 
-/// Connects over a stream that already leads to the port, such as a forwarded one. `address` is used in errors
-/// only.
+/// Connects over an existing stream, such as a port-forward. `address` is used only in errors.
 pub async fn connect_over<S>(
     stream: S,
     address: &str,
@@ -50,33 +47,33 @@ pub async fn connect_over<S>(
 where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
-    let shaken = dialler(server_name, &tls)?.over(stream, address);
-    speak(in_time(address, shaken).await?, address).await
+    let tls_handshake = dialer(server_name, &tls)?.handshake(stream, address);
+    start_http2(with_dial_timeout(address, tls_handshake).await?, address).await
 }
 
-async fn speak<S>(stream: S, address: &str) -> Result<Client, ConnectError>
+async fn start_http2<S>(stream: S, address: &str) -> Result<Client, ConnectError>
 where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
-    let begun = http2::Builder::new(TokioExecutor::new())
+    let handshake = http2::Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
-        .keep_alive_interval(KEEP_ALIVE_EVERY)
+        .keep_alive_interval(KEEP_ALIVE_INTERVAL)
         .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
         .keep_alive_while_idle(true)
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES)
         .handshake(TokioIo::new(stream))
         .await;
-    let (sender, connection) = begun.map_err(|error| unreachable(address, error))?;
-    // The task ends with the last client. A call on a broken connection reports the error itself.
+    let (sender, connection) = handshake.map_err(|error| unreachable(address, error))?;
+    // The task ends when the last client is dropped. Connection errors surface through the calls.
     tokio::spawn(async move { connection.await.is_ok() });
     // The scheme is http because the stream itself is already encrypted.
     let origin = Uri::from_static("http://admin.taskstore");
     Ok(AdminClient::with_origin(Connection(sender), origin))
 }
 
-/// An HTTP/2 connection to one member. An operator holds one for each cluster, and tonic's own channel, which
-/// queues and reconnects, takes a third more memory.
+/// An HTTP/2 connection to one member. The operator holds one per cluster, and tonic's `Channel`, which buffers and
+/// reconnects, uses a third more memory.
 #[derive(Clone, Debug)]
 pub struct Connection(SendRequest<Body>);
 
@@ -94,7 +91,7 @@ impl Service<Request<Body>> for Connection {
     }
 }
 
-fn dialler(server_name: &str, tls: &ClientTls) -> Result<Dialler, ConnectError> {
+fn dialer(server_name: &str, tls: &ClientTls) -> Result<TlsDialer, ConnectError> {
     let mut config = client_config(
         &tls.ca_pem,
         Some((&tls.cert_pem, &tls.key_pem)),
@@ -102,5 +99,5 @@ fn dialler(server_name: &str, tls: &ClientTls) -> Result<Dialler, ConnectError> 
     )?;
     // Each connection lives as long as its member, so session tickets would never be used.
     config.resumption = Resumption::disabled();
-    Dialler::new(server_name, Arc::new(config))
+    TlsDialer::new(server_name, Arc::new(config))
 }

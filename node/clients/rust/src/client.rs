@@ -1,9 +1,8 @@
-//! The client of producers and workers. A client knows several endpoints, and its retries never change what happens.
+//! The client, with retries and failover between members.
 //!
-//! Every call takes effect once: a create by its id, a claim by its claim id, a settle by its lease token, a
-//! write by its request id. The client fills in ids that the caller leaves empty before the first attempt. So
-//! it can send an attempt whose outcome is unknown again, to another member if need be, until the deadline.
-//! Once a client has heard of a later incarnation of the store, no member of an earlier one serves it.
+//! Every call is idempotent: a create by its task id, a claim by its claim id, a settle by its lease token and a
+//! transaction by its request id. The client generates missing ids before the first attempt, so it can safely retry an
+//! attempt whose outcome is unknown, on any member, until the deadline.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -12,30 +11,31 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::direct::Direct;
 use crate::endpoints::Endpoints;
-use crate::error::{CallError, Verdict};
-use crate::incarnation::Latest;
-use crate::line::{Line, lines};
+use crate::error::{CallError, RetryAction};
 use crate::method::{Method, Paged};
+use crate::records::transaction::ms;
 use crate::tls::ConnectError;
-use crate::token::TokenFile;
+use crate::transport::cluster_view::ClusterView;
+use crate::transport::connection::{Connection, connections};
+use crate::transport::leader::LeaderConnection;
+use crate::transport::token::TokenFile;
 use crate::v1;
-use crate::write::ms;
 
-/// How long a call is retried by default, in addition to its wait.
+/// Default deadline of a call, including retries. Its `wait_ms` is added.
 pub const CALL_DEADLINE: Duration = Duration::from_secs(30);
 const DEADLINE_MAX: Duration = Duration::from_hours(365 * 24);
-/// Caps the wait of a call. The store's own limit is far lower.
+/// Caps `wait_ms` for the deadline arithmetic. The store's own limit is far lower.
 const WAIT_MAX: Duration = Duration::from_hours(1);
-/// How long a write is retried at most, in addition to its wait. The store remembers a write for three minutes,
-/// and one that is sent later could be done twice.
+/// Maximum deadline of a transaction. The store remembers request ids for three minutes, so a later retry could be
+/// applied twice.
 const WRITE_DEADLINE_MAX: Duration = Duration::from_secs(60);
-/// Time limit of one attempt. After it, the client leaves a hanging member for another one.
+/// Timeout of one attempt, after which the client fails over to another member.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
-const BACK_OFF_MIN: Duration = Duration::from_millis(20);
-const BACK_OFF_MAX: Duration = Duration::from_millis(500);
+const BACKOFF_MIN: Duration = Duration::from_millis(20);
+const BACKOFF_MAX: Duration = Duration::from_millis(500);
 
+/// A client for one store. Clones are cheap and share their connections.
 #[derive(Debug, Clone)]
 pub struct TaskStoreClient {
     members: Arc<Members>,
@@ -45,93 +45,93 @@ pub struct TaskStoreClient {
 
 #[derive(Debug)]
 struct Members {
-    lines: Vec<Line>,
+    connections: Vec<Connection>,
     current: AtomicUsize,
-    direct: Direct,
-    /// The latest incarnation and leader that any member has named.
-    latest: Latest,
+    leader: LeaderConnection,
+    view: ClusterView,
 }
 
 impl TaskStoreClient {
-    /// Creates a client, which connects with the first call. Fails only for settings that can never work.
+    /// Creates a client that connects lazily. Fails only if the settings are invalid.
     pub fn connect(endpoints: &Endpoints) -> Result<TaskStoreClient, ConnectError> {
         let members = Members {
-            lines: lines(endpoints)?,
+            connections: connections(endpoints)?,
             current: AtomicUsize::new(0),
-            direct: Direct::default(),
-            latest: Latest::default(),
+            leader: LeaderConnection::default(),
+            view: ClusterView::default(),
         };
         Ok(TaskStoreClient {
             members: Arc::new(members),
             deadline: CALL_DEADLINE,
-            token: TokenFile::find(),
+            token: TokenFile::from_env(),
         })
     }
 
-    /// Sets the file with the token for a store with rules. The file is read again when it changes. The default is the
-    /// file that `TASKSTORE_TOKEN_FILE` names, or `/var/run/secrets/taskstore/token` if that is there. A token travels
-    /// only with TLS, or to this machine itself.
+    /// Sets the bearer token file, which is reloaded when it changes. Defaults to `TASKSTORE_TOKEN_FILE`, or else to
+    /// `/var/run/secrets/taskstore/token` if it exists. The token is sent only over TLS or to loopback.
     pub fn with_token_file(self, path: impl Into<PathBuf>) -> TaskStoreClient {
         let token = TokenFile::at(path.into());
         TaskStoreClient { token, ..self }
     }
 
-    /// Sets how long calls are retried, in addition to their wait; at most a year, and for writes of records at
-    /// most a minute.
+    /// Sets the deadline of each call, including retries but excluding its `wait_ms`. Capped at a year, and at a minute
+    /// for transactions.
     pub fn with_deadline(self, deadline: Duration) -> TaskStoreClient {
         let deadline = deadline.min(DEADLINE_MAX);
         TaskStoreClient { deadline, ..self }
     }
 
-    /// Returns the latest incarnation of the store that a member has answered with, or 0 before the first
-    /// answer.
+    /// Returns the highest incarnation (cluster epoch) seen so far, or 0 before the first response. Members of an older
+    /// incarnation reject this client's calls.
     pub fn incarnation(&self) -> u16 {
-        self.members.latest.get()
+        self.members.view.incarnation()
     }
 
-    /// Sets the latest known incarnation, as if a member had answered with it. A program that stores the value
-    /// of `incarnation` and sets it after a restart is still served by no earlier incarnation.
+    /// Restores a saved [`incarnation`](Self::incarnation), so that older members stay fenced off across restarts of
+    /// the application.
     pub fn with_incarnation(self, incarnation: u16) -> TaskStoreClient {
-        self.members.latest.hear(incarnation);
+        self.members.view.raise_incarnation(incarnation);
         self
     }
 
+    /// Creates a task, with a generated id if it has none.
     pub async fn create(
         &self,
         mut request: v1::CreateRequest,
     ) -> Result<v1::CreateResponse, CallError> {
-        request.task.iter_mut().for_each(prepare);
+        request.task.iter_mut().for_each(prepare_task);
         self.call(request).await
     }
 
+    /// Creates several tasks, generating missing ids. Each succeeds or fails on its own.
     pub async fn create_batch(
         &self,
         mut request: v1::CreateBatchRequest,
     ) -> Result<v1::CreateBatchResponse, CallError> {
-        request.tasks.iter_mut().for_each(prepare);
+        request.tasks.iter_mut().for_each(prepare_task);
         self.call(request).await
     }
 
+    /// Leases available tasks. Long-polls for up to `wait_ms`; an empty response is not an error.
     pub async fn claim(
         &self,
         mut request: v1::ClaimRequest,
     ) -> Result<v1::ClaimResponse, CallError> {
-        fill_in(&mut request.claim_id);
+        ensure_id(&mut request.claim_id);
         self.call(request).await
     }
 
-    /// Writes to records and tasks, all or nothing. A write that the store could not do in time is an answer with
-    /// `done: false`, and no error.
+    /// Runs a transaction. A conflict is not an error, but a response with `done: false`.
     pub async fn write(
         &self,
         mut request: v1::WriteRequest,
     ) -> Result<v1::WriteResponse, CallError> {
-        fill_in(&mut request.request_id);
+        ensure_id(&mut request.request_id);
         let deadline = self.deadline.min(WRITE_DEADLINE_MAX);
         self.clone().with_deadline(deadline).call(request).await
     }
 
-    /// Asks for all pages of a list, and gives each to `read` as soon as it is there.
+    /// Fetches every page of a list, and passes each to `read` as it arrives.
     pub async fn pages<Q: Paged>(
         &self,
         mut request: Q,
@@ -147,124 +147,121 @@ impl TaskStoreClient {
         }
     }
 
-    /// Makes a call of the protocol: sends the request to one member after the other until one answers, or refuses for
-    /// good. A request that waits has less of its wait left with each try.
+    /// Sends any request, with retries and failover, until it succeeds, fails permanently or reaches the deadline. Each
+    /// attempt gets what remains of `wait_ms`.
     pub async fn call<Q: Method>(&self, mut request: Q) -> Result<Q::Answer, CallError> {
         let wait = request.wait_ms().map_or(0, |wait_ms| *wait_ms);
-        let waits_until = Instant::now() + Duration::from_millis(wait).min(WAIT_MAX);
-        let deadline = waits_until + self.deadline;
-        let mut pauses = Pauses::new(self.members.lines.len());
-        let (mut heard, mut is_in_doubt, mut is_read_again) = (None, false, false);
+        let wait_end = Instant::now() + Duration::from_millis(wait).min(WAIT_MAX);
+        let deadline = wait_end + self.deadline;
+        let mut backoff = Backoff::new(self.members.connections.len());
+        let (mut last_error, mut is_outcome_unknown, mut is_token_reloaded) = (None, false, false);
         loop {
             let members = &*self.members;
-            let member = members.current.load(Ordering::Relaxed) % members.lines.len();
-            // Reads that any member can answer should not all burden the leader.
-            let direct = members.direct.line().filter(|_| Q::CHANGES);
-            let line = direct.as_deref().unwrap_or(&members.lines[member]);
+            let member = members.current.load(Ordering::Relaxed) % members.connections.len();
+            // Reads stay on the configured endpoints, so that follower reads don't all go to the leader.
+            let leader = members.leader.get().filter(|_| Q::CHANGES);
+            let connection = leader.as_deref().unwrap_or(&members.connections[member]);
             let now = Instant::now();
-            let wait = waits_until.saturating_duration_since(now);
+            let wait = wait_end.saturating_duration_since(now);
             if let Some(wait_ms) = request.wait_ms() {
                 *wait_ms = ms(wait);
             }
-            let left = deadline.saturating_duration_since(now);
-            let patience = left.min(ATTEMPT_TIMEOUT + wait);
-            let answer = line.ask(&request, patience, self.token.read(), &members.latest);
-            let error = match tokio::time::timeout(patience, answer).await {
-                Ok(Ok(answer)) => {
-                    if let Some(leader) = members.latest.take_leader() {
-                        members.direct.turn_to(leader, line, &members.latest);
+            let remaining = deadline.saturating_duration_since(now);
+            let timeout = remaining.min(ATTEMPT_TIMEOUT + wait);
+            let response = connection.call(&request, timeout, self.token.read(), &members.view);
+            let error = match tokio::time::timeout(timeout, response).await {
+                Ok(Ok(response)) => {
+                    if let Some(host) = members.view.take_leader_hint() {
+                        members.leader.dial(host, connection, &members.view);
                     }
-                    return Ok(answer);
+                    return Ok(response);
                 }
                 Ok(Err(error)) => {
-                    heard = Some(error.message.clone());
+                    last_error = Some(error.message.clone());
                     error
                 }
-                Err(_) => CallError::silence(heard.as_deref()),
+                Err(_) => CallError::timed_out(last_error.as_deref()),
             };
-            if error.reason() == "TOKEN_EXPIRED" && !is_read_again {
-                self.token.read_again();
-                is_read_again = true;
+            if error.reason() == "TOKEN_EXPIRED" && !is_token_reloaded {
+                self.token.invalidate();
+                is_token_reloaded = true;
                 continue;
             }
-            is_in_doubt |= Q::CHANGES && error.leaves_doubt();
-            if error.verdict() == Verdict::RetryElsewhere {
-                match &direct {
-                    Some(leader) => members.direct.leave(leader),
-                    None => members.leave(member, &error),
+            is_outcome_unknown |= Q::CHANGES && error.may_have_applied();
+            if error.retry_action() == RetryAction::FailOver {
+                match &leader {
+                    Some(leader) => members.leader.discard(leader),
+                    None => members.fail_over(member, &error),
                 }
             }
-            let pause = pauses.after(&error);
-            if error.verdict() == Verdict::Final || Instant::now() + pause >= deadline {
-                return Err(match is_in_doubt {
-                    true => error.after_doubt(),
+            let delay = backoff.after(&error);
+            if error.retry_action() == RetryAction::Stop || Instant::now() + delay >= deadline {
+                return Err(match is_outcome_unknown {
+                    true => error.into_outcome_unknown(),
                     false => error,
                 });
             }
-            tokio::time::sleep(pause).await;
+            tokio::time::sleep(delay).await;
         }
     }
 }
 
-/// Computes how long one call waits before each retry.
-struct Pauses {
-    /// How many retries follow each other at once before the next pause.
-    others: usize,
-    left: usize,
-    back_off: Duration,
+/// The retry delays of one call: none until every member has been tried, then exponential backoff with jitter.
+struct Backoff {
+    /// Immediate retries between two backoff delays.
+    immediate_max: usize,
+    immediate_left: usize,
+    next_delay: Duration,
 }
 
-impl Pauses {
-    fn new(members: usize) -> Pauses {
-        // Several members may be behind one address, so one retry comes at once even then.
-        let others = members.saturating_sub(1).max(1);
-        Pauses {
-            others,
-            left: others,
-            back_off: BACK_OFF_MIN,
+impl Backoff {
+    fn new(members: usize) -> Backoff {
+        // Even a single address gets one immediate retry, since several members may be behind it.
+        let immediate_max = members.saturating_sub(1).max(1);
+        Backoff {
+            immediate_max,
+            immediate_left: immediate_max,
+            next_delay: BACKOFF_MIN,
         }
     }
 
-    /// Returns the pause before the next try. A member that was not asked yet may be ready, so the client tries
-    /// it at once, whatever the last member said about itself.
+    /// An untried member may be ready, so failing over to it ignores the previous member's `retry_after`.
     fn after(&mut self, error: &CallError) -> Duration {
-        if error.verdict() == Verdict::RetryElsewhere && self.left > 0 {
-            self.left -= 1;
+        if error.retry_action() == RetryAction::FailOver && self.immediate_left > 0 {
+            self.immediate_left -= 1;
             return Duration::ZERO;
         }
-        self.left = self.others;
-        let jittered = self.back_off.mul_f64(0.5 + fastrand::f64());
-        self.back_off = (self.back_off * 2).min(BACK_OFF_MAX);
-        let asked_for = error.retry_after.unwrap_or_default();
-        asked_for.min(BACK_OFF_MAX).max(jittered)
+        self.immediate_left = self.immediate_max;
+        let jittered = self.next_delay.mul_f64(0.5 + fastrand::f64());
+        self.next_delay = (self.next_delay * 2).min(BACKOFF_MAX);
+        let retry_after = error.retry_after.unwrap_or_default();
+        retry_after.min(BACKOFF_MAX).max(jittered)
     }
 }
 
 impl Members {
-    /// Switches to the next member, unless another call has already switched away from this one.
-    fn leave(&self, member: usize, error: &CallError) {
-        if error.is_turned_away() {
-            self.lines[member].renew();
+    /// Moves to the next member, unless a concurrent call already has.
+    fn fail_over(&self, member: usize, error: &CallError) {
+        if error.is_not_serving() {
+            self.connections[member].reconnect();
         }
-        let next = (member + 1) % self.lines.len();
+        let next = (member + 1) % self.connections.len();
         let _ = self
             .current
             .compare_exchange(member, next, Ordering::Relaxed, Ordering::Relaxed);
     }
 }
 
-/// Makes a new id if the caller has left it empty.
-pub(crate) fn fill_in(id: &mut String) {
+pub(crate) fn ensure_id(id: &mut String) {
     if id.is_empty() {
         *id = uuid::Uuid::now_v7().to_string();
     }
 }
 
-/// Fills in what a new task should have and the caller has left empty.
-fn prepare(task: &mut v1::NewTask) {
-    fill_in(&mut task.id);
+fn prepare_task(task: &mut v1::NewTask) {
+    ensure_id(&mut task.id);
     #[cfg(feature = "opentelemetry")]
-    crate::trace::carry(task);
+    crate::trace::inject(task);
 }
 
 #[cfg(test)]
@@ -274,16 +271,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pause_comes_once_every_member_was_asked() {
-        let mut not_ready = CallError::from(Status::unavailable("it has not caught up yet"));
+    fn backoff_starts_after_every_member_was_tried() {
+        let mut not_ready = CallError::from(Status::unavailable("not ready"));
         not_ready.retry_after = Some(Duration::from_millis(200));
-        for (members, at_once) in [(1, 1), (2, 1), (5, 4)] {
-            let mut pauses = Pauses::new(members);
+        for (members, immediate) in [(1, 1), (2, 1), (5, 4)] {
+            let mut backoff = Backoff::new(members);
             for _ in 0..3 {
-                for _ in 0..at_once {
-                    assert_eq!(pauses.after(&not_ready), Duration::ZERO, "{members}");
+                for _ in 0..immediate {
+                    assert_eq!(backoff.after(&not_ready), Duration::ZERO, "{members}");
                 }
-                assert!(pauses.after(&not_ready) >= Duration::from_millis(200));
+                assert!(backoff.after(&not_ready) >= Duration::from_millis(200));
             }
         }
     }

@@ -1,8 +1,8 @@
 //! Encodes and decodes Protobuf messages with small buffers and a limit on the number of fields.
 //!
-//! Most messages are short, and an operator holds an open stream for each of its clusters: with tonic's default
-//! buffers of 8 KiB, those would take a tenth of its memory. An empty list item takes two bytes on the wire but
-//! a hundred in memory, so a message within the length limit could still take a gigabyte.
+//! Most messages are short, and the operator keeps a stream open per cluster, so tonic's default 8 KiB buffers would
+//! use a tenth of its memory. An empty list item takes two bytes on the wire but a hundred in memory, so without the
+//! field limit a message of legal size could decode to a gigabyte.
 
 use std::marker::PhantomData;
 
@@ -13,14 +13,14 @@ use tonic::Status;
 use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder};
 use tonic_prost::{ProstCodec, ProstDecoder};
 
-/// Initial size of a buffer, which grows with the message.
+/// Initial buffer size. Buffers grow as needed.
 const BUFFER_BYTES: usize = 1 << 10;
-/// Bytes of a stream that are gathered before they are sent; tonic's default.
+/// Stream output is coalesced up to this size, which is tonic's default.
 const YIELD_BYTES: usize = 32 << 10;
 /// Limits the top-level fields of one message. The longest legitimate list has 100,000 backup names.
 pub(crate) const FIELDS_MAX: usize = 1 << 17;
 
-/// The codec that the generated code uses.
+/// The codec of the generated gRPC stubs.
 #[derive(Debug, Default)]
 pub struct BoundedCodec<T, U>(PhantomData<(T, U)>);
 

@@ -1,4 +1,4 @@
-//! Where the store is, and which certificates its clients trust and show.
+//! A store's addresses and the client's TLS settings.
 
 use std::path::PathBuf;
 
@@ -9,26 +9,27 @@ use crate::tls::{ConnectError, client_config};
 /// The client port of one store.
 #[derive(Debug, Clone)]
 pub struct Endpoints {
-    /// Addresses as `host:port`. The first is used while it answers; all members serve alike.
+    /// Addresses as `host:port`. Any member serves any request; the client fails over in this order.
     pub addresses: Vec<String>,
     pub trust: Trust,
 }
 
+/// TLS settings.
 #[derive(Debug, Clone)]
 pub enum Trust {
-    /// No TLS, as with `taskstore dev` on a laptop.
+    /// No TLS, as with `taskstore dev`.
     Plain,
     Tls {
         /// The CA that must have signed the store's certificate.
         ca: Pem,
-        /// The name in that certificate, if it is not the address's host.
+        /// The name to verify in that certificate. Defaults to the address's host.
         server_name: Option<String>,
-        /// The client's own certificate, for a store that asks for one (`spec.tls.clientCaSecretName`).
+        /// The client certificate, for mutual TLS (`spec.tls.clientCaSecretName`).
         identity: Option<Identity>,
     },
 }
 
-/// A client's certificate and its key.
+/// A client certificate and its private key.
 #[derive(Debug, Clone)]
 pub struct Identity {
     /// PEM chain with the leaf first.
@@ -39,7 +40,7 @@ pub struct Identity {
 #[derive(Clone)]
 pub enum Pem {
     Text(String),
-    /// A file that is read again for every connection, because a mounted file may be replaced at any time.
+    /// Reloaded for every new connection, so that certificates can be rotated.
     File(PathBuf),
 }
 
@@ -64,41 +65,41 @@ impl Pem {
 }
 
 impl Trust {
-    /// Returns the TLS settings for a new connection, or none without TLS.
+    /// Returns the TLS settings for a new connection, or `None` for plaintext.
     pub fn client_config(&self) -> Result<Option<ClientConfig>, ConnectError> {
         let Self::Tls { ca, identity, .. } = self else {
             return Ok(None);
         };
-        let shown = match identity {
+        let client_auth = match identity {
             None => None,
             Some(identity) => Some((identity.certificate.read()?, identity.key.read()?)),
         };
-        let shown = shown.as_ref().map(|(leaf, key)| (&**leaf, &**key));
-        client_config(&ca.read()?, shown, rustls::ALL_VERSIONS).map(Some)
+        let client_auth = client_auth.as_ref().map(|(leaf, key)| (&**leaf, &**key));
+        client_config(&ca.read()?, client_auth, rustls::ALL_VERSIONS).map(Some)
     }
 
-    /// Whether the next connection may need other settings than this one, because they come from files.
-    pub(crate) fn is_renewed(&self) -> bool {
+    /// Whether any PEM comes from a file, and so must be reloaded for each connection.
+    pub(crate) fn reads_files(&self) -> bool {
         let Self::Tls { ca, identity, .. } = self else {
             return false;
         };
-        let shown = identity.iter().flat_map(|one| [&one.certificate, &one.key]);
+        let client_auth = identity.iter().flat_map(|it| [&it.certificate, &it.key]);
         std::iter::once(ca)
-            .chain(shown)
+            .chain(client_auth)
             .any(|pem| matches!(pem, Pem::File(_)))
     }
 
     /// Returns the name that the certificate of `address` must carry.
     pub fn server_name<'a>(&'a self, address: &'a str) -> &'a str {
-        let given = match self {
+        let configured = match self {
             Self::Plain => None,
             Self::Tls { server_name, .. } => server_name.as_deref(),
         };
-        given.unwrap_or(host_and_port(address).0)
+        configured.unwrap_or(host_and_port(address).0)
     }
 }
 
-/// Splits an address. An IPv6 host comes without its brackets.
+/// Splits `host:port`, and strips the brackets from an IPv6 host.
 pub(crate) fn host_and_port(address: &str) -> (&str, &str) {
     let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
     let host = host.trim_start_matches('[').trim_end_matches(']');

@@ -1,34 +1,34 @@
-//! Why a call failed, as clients see it, and whether a retry can help.
+//! Call errors, and which of them are retryable.
 
 use std::time::Duration;
 
 use tonic::{Code, Status};
 use tonic_types::StatusExt;
 
-/// The error of a call that the client gave up.
+/// A call failed permanently, or was still failing at its deadline.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{}: {message}", self.reason())]
 pub struct CallError {
     pub code: Code,
-    /// The reason from the store's error table; empty when the store did not answer.
+    /// Empty for transport errors.
     reason: String,
     pub message: String,
-    /// The field, limit or id at fault.
+    /// Error details from `google.rpc.ErrorInfo`, such as the offending field, limit or id.
     pub facts: Vec<(String, String)>,
     pub retry_after: Option<Duration>,
-    /// The request was never sent, because no connection could be opened.
+    /// No member started the request, so it had no effect.
     is_unsent: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Verdict {
-    Final,
+pub(crate) enum RetryAction {
+    Stop,
     Retry,
-    RetryElsewhere,
+    FailOver,
 }
 
 impl CallError {
-    /// Returns the reason from the store's error table, or the name of the code when the store did not answer.
+    /// Returns the machine-readable reason, such as `LEASE_LOST`. For a transport error, describes the gRPC code.
     pub fn reason(&self) -> &str {
         if self.reason.is_empty() {
             self.code.description()
@@ -37,14 +37,13 @@ impl CallError {
         }
     }
 
-    /// Whether the lease is lost. The caller must then throw away the effects of its work.
+    /// Whether the lease is lost. The caller must then discard its result.
     pub fn is_lease_lost(&self) -> bool {
         self.reason == "LEASE_LOST" || self.reason == "TASK_NOT_FOUND"
     }
 
-    /// Makes the error of a call that the client itself refuses or that had no effect, with a reason as in the
-    /// store's error table.
-    pub(crate) fn of_client(code: Code, reason: &str, message: String) -> CallError {
+    /// Creates an error that originates in the client.
+    pub(crate) fn local(code: Code, reason: &str, message: String) -> CallError {
         CallError {
             code,
             reason: reason.to_owned(),
@@ -55,72 +54,68 @@ impl CallError {
         }
     }
 
-    /// Makes the error of a try that got no answer in time. The error repeats what the client `heard` on an earlier
-    /// try, because that is usually the cause.
-    pub(crate) fn silence(heard: Option<&str>) -> CallError {
-        let heard = heard.map(|words| format!("; before that: {words}"));
-        let message = "the member did not answer in time".to_owned() + &heard.unwrap_or_default();
-        CallError::of_client(Code::DeadlineExceeded, "", message)
+    /// Includes the previous attempt's error, which is usually the root cause.
+    pub(crate) fn timed_out(previous: Option<&str>) -> CallError {
+        let previous = previous.map(|error| format!("; previous error: {error}"));
+        let message = "timed out waiting for a response".to_owned() + &previous.unwrap_or_default();
+        CallError::local(Code::DeadlineExceeded, "", message)
     }
 
-    /// Makes the error of a try that no member has begun.
     pub(crate) fn unsent(message: String) -> CallError {
         CallError {
             is_unsent: true,
-            ..CallError::lost(message)
+            ..CallError::connection_lost(message)
         }
     }
 
-    /// Makes the error of a try whose connection was lost before its answer came.
-    pub(crate) fn lost(message: String) -> CallError {
-        CallError::of_client(Code::Unavailable, "", message)
+    pub(crate) fn connection_lost(message: String) -> CallError {
+        CallError::local(Code::Unavailable, "", message)
     }
 
-    /// Whether this try may have taken effect although it failed.
-    pub(crate) fn leaves_doubt(&self) -> bool {
+    /// Whether the attempt may have taken effect despite the error.
+    pub(crate) fn may_have_applied(&self) -> bool {
         match self.reason.as_str() {
             "OUTCOME_UNKNOWN" => true,
-            // An empty reason means that the store did not answer.
-            "" => !self.is_unsent && self.verdict() != Verdict::Final,
+            "" => !self.is_unsent && self.retry_action() != RetryAction::Stop,
             _ => false,
         }
     }
 
-    /// Returns the error to report when an earlier try may have taken effect. An error that only says that the
-    /// last try did nothing becomes OUTCOME_UNKNOWN.
-    pub(crate) fn after_doubt(self) -> CallError {
-        let is_of_this_try = self.verdict() != Verdict::Final || self.reason == "DISK_HIGH_WATER";
-        if !is_of_this_try {
+    /// For use when an earlier attempt may have taken effect. An error that only shows that the last attempt had no
+    /// effect becomes OUTCOME_UNKNOWN.
+    pub(crate) fn into_outcome_unknown(self) -> CallError {
+        let is_transient =
+            self.retry_action() != RetryAction::Stop || self.reason == "DISK_HIGH_WATER";
+        if !is_transient {
             return self;
         }
         CallError {
             code: Code::DeadlineExceeded,
             reason: "OUTCOME_UNKNOWN".to_owned(),
             message: format!(
-                "an earlier try may have taken effect; the last one: {}",
+                "an earlier attempt may have taken effect; last error: {}",
                 self.message
             ),
             ..self
         }
     }
 
-    /// Whether the member does not serve, or knows no leader.
-    pub(crate) fn is_turned_away(&self) -> bool {
+    pub(crate) fn is_not_serving(&self) -> bool {
         self.reason == "NOT_READY" || self.reason == "NO_LEADER"
     }
 
-    pub(crate) fn verdict(&self) -> Verdict {
+    pub(crate) fn retry_action(&self) -> RetryAction {
         match (self.code, self.reason.as_str()) {
-            // The leader itself gave this answer, and any other member would only forward to it.
-            (Code::DeadlineExceeded, "OUTCOME_UNKNOWN") => Verdict::Retry,
-            (Code::Unavailable, _) | (_, "WRONG_INCARNATION") => Verdict::RetryElsewhere,
-            // Too many requests are in flight at the moment, and this one did nothing.
-            (Code::ResourceExhausted, "QUOTA") if self.retry_after.is_some() => Verdict::Retry,
-            // The store did not answer: the connection was lost, or the member hangs.
+            // This comes from the leader, and any other member would only forward to it.
+            (Code::DeadlineExceeded, "OUTCOME_UNKNOWN") => RetryAction::Retry,
+            (Code::Unavailable, _) | (_, "WRONG_INCARNATION") => RetryAction::FailOver,
+            // Temporary overload. The request had no effect.
+            (Code::ResourceExhausted, "QUOTA") if self.retry_after.is_some() => RetryAction::Retry,
+            // A transport error: the connection was lost, or the member is unresponsive.
             (Code::Unknown | Code::Internal | Code::Cancelled | Code::DeadlineExceeded, "") => {
-                Verdict::RetryElsewhere
+                RetryAction::FailOver
             }
-            _ => Verdict::Final,
+            _ => RetryAction::Stop,
         }
     }
 }
@@ -142,9 +137,9 @@ impl From<Status> for CallError {
         let mut is_unsent = false;
         while let Some(error) = source {
             is_unsent |= error.is::<tonic::ConnectError>();
-            let said = error.to_string();
-            if !message.contains(&said) {
-                message = format!("{message}: {said}");
+            let cause = error.to_string();
+            if !message.contains(&cause) {
+                message = format!("{message}: {cause}");
             }
             source = error.source();
         }

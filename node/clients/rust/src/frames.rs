@@ -1,5 +1,5 @@
-//! The messages of `Calls`, as both ends put them on the stream: a byte that says that the message is not compressed,
-//! its length in four bytes, and the message. Messages that are ready together go out together.
+//! gRPC message framing for the `Calls` stream, used by both client and server: a compression flag, a four-byte length
+//! and the message. Framing by hand lets several messages share one write.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use prost::Message;
@@ -14,38 +14,38 @@ pub const PATH: &str = "/taskstore.v1.Calls/Make";
 
 pub const HEAD_BYTES: usize = 5;
 
-/// Why the other end cannot be understood.
+/// A framing or decoding error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
-    #[error("a message is compressed, and nobody has asked for that")]
+    #[error("compressed messages are not supported")]
     Compressed,
-    #[error("a message has {bytes} bytes, and may have {bytes_max} at most")]
+    #[error("message of {bytes} bytes exceeds the limit of {bytes_max}")]
     TooLong { bytes: usize, bytes_max: usize },
-    #[error("a message has more than {FIELDS_MAX} fields")]
+    #[error("message has more than {FIELDS_MAX} fields")]
     TooManyFields,
-    #[error("a message cannot be decoded: {0}")]
+    #[error("message cannot be decoded: {0}")]
     Undecodable(String),
 }
 
-/// Adds a message to those that go out next.
+/// Appends a framed message.
 pub fn put(message: &impl Message, out: &mut BytesMut) {
-    put_head(message.encoded_len(), out);
+    put_header(message.encoded_len(), out);
     message.encode_raw(out);
 }
 
-/// Adds an encoded message.
+/// Frames and appends an already encoded message.
 pub fn put_bytes(message: &[u8], out: &mut BytesMut) {
-    put_head(message.len(), out);
+    put_header(message.len(), out);
     out.put_slice(message);
 }
 
-fn put_head(length: usize, out: &mut BytesMut) {
+fn put_header(length: usize, out: &mut BytesMut) {
     out.reserve(HEAD_BYTES + length);
     out.put_u8(0);
     out.put_u32(u32::try_from(length).expect("messages are far shorter than 4 GiB"));
 }
 
-/// Decodes a message within the limit on its fields.
+/// Decodes a message, enforcing the limit on its number of fields.
 pub fn decode<M: Message + Default>(message: Bytes) -> Result<M, Malformed> {
     if has_too_many_fields(&message) {
         return Err(Malformed::TooManyFields);
@@ -53,50 +53,50 @@ pub fn decode<M: Message + Default>(message: Bytes) -> Result<M, Malformed> {
     M::decode(message).map_err(|error| Malformed::Undecodable(error.to_string()))
 }
 
-/// Puts messages together from the pieces in which they arrive.
+/// Reassembles messages from the chunks of an HTTP/2 body.
 #[derive(Debug)]
 pub struct Frames {
     bytes_max: usize,
-    /// The rest of the newest piece.
-    piece: Bytes,
-    /// The beginning of a message that goes on in a later piece.
-    begun: BytesMut,
+    /// The unread part of the latest chunk.
+    chunk: Bytes,
+    /// The start of a message that continues in a later chunk.
+    partial: BytesMut,
 }
 
 impl Frames {
-    /// No message may be longer than `bytes_max`.
+    /// `bytes_max` limits the size of each message.
     pub fn new(bytes_max: usize) -> Frames {
         Frames {
             bytes_max,
-            piece: Bytes::new(),
-            begun: BytesMut::new(),
+            chunk: Bytes::new(),
+            partial: BytesMut::new(),
         }
     }
 
-    /// Takes the next piece. All messages of the last one must have been taken.
-    pub fn push(&mut self, piece: Bytes) {
-        debug_assert!(self.piece.is_empty());
-        self.piece = piece;
+    /// Adds the next chunk. The previous one must have been consumed.
+    pub fn push(&mut self, chunk: Bytes) {
+        debug_assert!(self.chunk.is_empty());
+        self.chunk = chunk;
     }
 
-    /// Returns the next message that is complete.
+    /// Decodes the next complete message.
     pub fn message<M: Message + Default>(&mut self) -> Result<Option<M>, Malformed> {
         self.next_bytes()?.map(decode).transpose()
     }
 
-    /// Returns the bytes of the message that has begun and is not complete.
+    /// Returns the memory reserved for a partial message.
     pub fn incomplete_bytes(&self) -> usize {
-        self.begun.capacity()
+        self.partial.capacity()
     }
 
-    /// Returns whether there is neither a message nor a part of one.
+    /// Returns whether nothing is buffered.
     pub fn is_empty(&self) -> bool {
-        self.piece.is_empty() && self.begun.is_empty()
+        self.chunk.is_empty() && self.partial.is_empty()
     }
 
-    /// Returns whether messages of the newest piece are still to be taken.
+    /// Returns whether the latest chunk has unread bytes.
     pub fn has_rest(&self) -> bool {
-        !self.piece.is_empty()
+        !self.chunk.is_empty()
     }
 
     /// Returns the next complete message, still encoded.
@@ -104,44 +104,43 @@ impl Frames {
         if self.is_empty() {
             return Ok(None);
         }
-        if self.begun.is_empty()
-            && let Some(whole) = self.whole_bytes(&self.piece)?
-            && whole <= self.piece.len()
+        if self.partial.is_empty()
+            && let Some(len) = self.frame_len(&self.chunk)?
+            && len <= self.chunk.len()
         {
-            let mut message = self.piece.split_to(whole);
+            let mut message = self.chunk.split_to(len);
             message.advance(HEAD_BYTES);
-            // The rest of the piece belongs to other messages. A caller that keeps a part of this one must not keep
-            // those in memory, too.
-            return Ok(Some(match self.piece.is_empty() {
+            // Copy if other messages follow, so that a caller that retains this one doesn't pin the whole chunk.
+            return Ok(Some(match self.chunk.is_empty() {
                 true => message,
                 false => Bytes::copy_from_slice(&message),
             }));
         }
-        if self.begun.len() < HEAD_BYTES {
-            self.go_on(HEAD_BYTES);
+        if self.partial.len() < HEAD_BYTES {
+            self.fill_partial(HEAD_BYTES);
         }
-        let Some(whole) = self.whole_bytes(&self.begun)? else {
+        let Some(len) = self.frame_len(&self.partial)? else {
             return Ok(None);
         };
-        self.go_on(whole);
-        if self.begun.len() < whole {
+        self.fill_partial(len);
+        if self.partial.len() < len {
             return Ok(None);
         }
-        let mut message = std::mem::take(&mut self.begun).freeze();
+        let mut message = std::mem::take(&mut self.partial).freeze();
         message.advance(HEAD_BYTES);
         Ok(Some(message))
     }
 
-    /// Moves bytes from the piece to the message that has begun, until that has `whole` bytes.
-    fn go_on(&mut self, whole: usize) {
-        let missing = whole - self.begun.len();
-        self.begun.reserve(missing);
-        let more = self.piece.split_to(missing.min(self.piece.len()));
-        self.begun.put_slice(&more);
+    /// Moves bytes from the chunk to the partial message, until it has `len` bytes.
+    fn fill_partial(&mut self, len: usize) {
+        let missing = len - self.partial.len();
+        self.partial.reserve(missing);
+        let more = self.chunk.split_to(missing.min(self.chunk.len()));
+        self.partial.put_slice(&more);
     }
 
-    /// Returns the length of a message with its head, as soon as the head is complete.
-    fn whole_bytes(&self, message: &[u8]) -> Result<Option<usize>, Malformed> {
+    /// Returns the length of a frame including its header, or `None` if the header is incomplete.
+    fn frame_len(&self, message: &[u8]) -> Result<Option<usize>, Malformed> {
         let Some([compressed, length @ ..]) = message.first_chunk::<HEAD_BYTES>() else {
             return Ok(None);
         };
@@ -164,7 +163,7 @@ mod tests {
     use super::*;
     use crate::v1::CallAnswer;
 
-    fn answer(number: u64, bytes: usize) -> CallAnswer {
+    fn response(number: u64, bytes: usize) -> CallAnswer {
         CallAnswer {
             number,
             answer: vec![7; bytes].into(),
@@ -173,29 +172,29 @@ mod tests {
     }
 
     #[test]
-    fn messages_arrive_whole_however_they_are_cut() {
+    fn messages_are_reassembled_from_any_chunking() {
         let sent: Vec<CallAnswer> = (0..20)
-            .map(|number| answer(number, number as usize * 9))
+            .map(|number| response(number, number as usize * 9))
             .collect();
         let mut out = BytesMut::new();
-        sent.iter().for_each(|answer| put(answer, &mut out));
+        sent.iter().for_each(|message| put(message, &mut out));
         let out = out.freeze();
-        for piece_bytes in [1, 2, 5, 6, 64, 500, out.len()] {
+        for chunk_bytes in [1, 2, 5, 6, 64, 500, out.len()] {
             let mut frames = Frames::new(1 << 10);
             let mut received: Vec<CallAnswer> = Vec::new();
-            for piece in out.chunks(piece_bytes) {
-                frames.push(Bytes::copy_from_slice(piece));
-                while let Some(answer) = frames.message().unwrap() {
-                    received.push(answer);
+            for chunk in out.chunks(chunk_bytes) {
+                frames.push(Bytes::copy_from_slice(chunk));
+                while let Some(message) = frames.message().unwrap() {
+                    received.push(message);
                 }
             }
-            assert_eq!(received, sent, "{piece_bytes}");
+            assert_eq!(received, sent, "{chunk_bytes}");
             assert_eq!(frames.incomplete_bytes(), 0);
         }
     }
 
     #[test]
-    fn what_cannot_be_a_message_is_refused_by_name() {
+    fn malformed_frames_get_specific_errors() {
         let read = |bytes: &[u8]| {
             let mut frames = Frames::new(99);
             frames.push(Bytes::copy_from_slice(bytes));

@@ -1,4 +1,4 @@
-//! Extends leases, for workers and for locks.
+//! Lease renewal (heartbeats), shared by workers and locks.
 
 use std::time::Duration;
 
@@ -7,45 +7,43 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use crate::client::TaskStoreClient;
 use crate::v1;
 
-/// Pause after an extend that failed.
-const REST: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// A lease that was given.
-pub(crate) struct Given {
+pub(crate) struct Heartbeat {
     pub lease: v1::Lease,
-    /// The length that each extend asks for; 0 means the length that the lease was given for.
+    /// The duration that each extend requests; 0 means the duration first granted.
     pub lease_ms: u64,
-    pub length: Duration,
-    /// When the request that began the lease was sent.
-    pub since: Instant,
-    /// When the holder gives the lease up if no extend succeeds.
-    pub limit: Instant,
-    /// Once the lease was extended, the holder gives it up after this many thirds of its length without another extend.
-    pub thirds: u32,
+    pub duration: Duration,
+    /// When the request that started or last extended the lease was sent.
+    pub renewed_at: Instant,
+    /// When the lease is considered lost unless an extend succeeds.
+    pub deadline: Instant,
+    /// How far an extend moves the deadline, in thirds of the lease duration.
+    pub deadline_thirds: u32,
 }
 
-impl Given {
-    /// Extends the lease after each third of its length, counted from when the last request was sent. Returns once the
-    /// lease is lost. Other errors do no harm: the lease lasts until it runs out.
-    pub async fn keep(mut self, client: &TaskStoreClient) {
+impl Heartbeat {
+    /// Extends the lease every third of its duration, and returns when it is lost. Other errors are retried until the
+    /// deadline.
+    pub async fn run(mut self, client: &TaskStoreClient) {
         loop {
-            sleep_until(self.since + self.length / 3).await;
+            sleep_until(self.renewed_at + self.duration / 3).await;
             let sent = Instant::now();
             let request = v1::ExtendRequest {
                 lease: Some(self.lease.clone()),
                 lease_ms: self.lease_ms,
                 ..Default::default()
             };
-            match timeout_at(self.limit, client.extend(request)).await {
+            match timeout_at(self.deadline, client.extend(request)).await {
                 Ok(Ok(extended)) => {
-                    self.length = Duration::from_millis(extended.lease_ms);
-                    self.since = sent;
-                    self.limit = sent + self.length * self.thirds / 3;
+                    self.duration = Duration::from_millis(extended.lease_ms);
+                    self.renewed_at = sent;
+                    self.deadline = sent + self.duration * self.deadline_thirds / 3;
                 }
                 Ok(Err(error)) if !error.is_lease_lost() => {
                     let (id, key) = (&self.lease.id, &self.lease.key);
-                    tracing::warn!(%error, id, key, "an extend failed");
-                    sleep_until(self.limit.min(Instant::now() + REST)).await;
+                    tracing::warn!(target: "taskstore_api::lease", %error, id, key, "failed to extend lease");
+                    sleep_until(self.deadline.min(Instant::now() + RETRY_DELAY)).await;
                 }
                 _ => return,
             }

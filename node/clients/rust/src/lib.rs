@@ -1,5 +1,8 @@
-//! The public interface of a member: the client and admin protocols, generated from `proto/`, and clients for
-//! both.
+//! The Rust client for TaskStore. Applications depend on it through the `taskstore-api` crate.
+//!
+//! [`Worker`] and [`Records`] are built on [`TaskStoreClient`], which makes every call idempotent, retries it and fails
+//! over between members. Each attempt goes through `transport`, which multiplexes calls over one gRPC stream per
+//! member. [`v1`] has the protocol's messages and gRPC stubs, and [`admin`] is the operator's client for the admin port.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -16,59 +19,49 @@
 pub mod admin;
 mod client;
 mod codec;
-mod direct;
 mod endpoints;
 mod error;
 pub mod frames;
-mod incarnation;
 mod lease;
-mod line;
-mod lock;
 mod method;
 pub mod quiet;
-mod reach;
 mod records;
-mod stream;
 pub mod tls;
-mod token;
 #[cfg(feature = "opentelemetry")]
 mod trace;
-mod watch;
+mod transport;
+#[allow(missing_docs, clippy::all)]
+#[rustfmt::skip]
+pub mod v1;
 mod worker;
-mod write;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub use client::{CALL_DEADLINE, TaskStoreClient};
 pub use endpoints::{Endpoints, Identity, Pem, Trust};
 pub use error::CallError;
-pub use lock::Lock;
 pub use method::{Method, Paged};
+pub use records::lock::Lock;
+pub use records::transaction::Write;
+pub use records::watch::{Change, Watch, Watched};
 pub use records::{Record, Records};
 pub use taskstore_proto::{DESCRIPTORS, ERROR_BYTES_MAX};
-pub use watch::{Change, Watch, Watched};
 pub use worker::{Failure, Worker};
-pub use write::Write;
 
-/// Carries an incarnation. On an answer of the client port it is that of the answering member. On a request
-/// it is the latest that the caller has heard of, and a member of an earlier one refuses the request with
-/// WRONG_INCARNATION.
+/// Header with an incarnation, the cluster's epoch. A response has the member's own. A request has the highest that
+/// the client has seen, and a member of an older incarnation rejects it with WRONG_INCARNATION.
 pub const INCARNATION_HEADER: &str = "taskstore-incarnation";
 
-/// Carries the id of the store on the answer to a stream of calls.
+/// Response header of a `Calls` stream, with the id of the store.
 pub const STORE_HEADER: &str = "taskstore-store";
 
-#[allow(missing_docs, clippy::all)]
-#[rustfmt::skip]
-pub mod v1;
-
-/// Locks a mutex, also after a panic of its last holder. Each holder in this crate leaves a valid value at every step.
+/// Locks a mutex, ignoring poisoning. Every critical section in this crate leaves its value valid at each step.
 fn locked<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
     value.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Compiles the programs on the pages about tasks and records as doctests.
+/// Compiles the manual's Rust examples as doctests.
 #[cfg(doctest)]
 #[doc = include_str!("../../../../docs/tasks.md")]
 #[doc = include_str!("../../../../docs/records.md")]
-struct Pages;
+struct Manual;

@@ -1,16 +1,17 @@
-//! Says of each request which method takes it, and what that method answers. The generated code implements it.
+//! Traits that map each request type to its gRPC method. They are implemented in the generated `v1` module.
 
 use prost::{Message, Name};
 
+/// A request that [`TaskStoreClient::call`](crate::TaskStoreClient::call) can send.
 pub trait Method: Message + Clone + Default + 'static {
+    /// The response type.
     type Answer: Message + Name + Default + 'static;
 
     const PATH: &str;
-    /// Whether the call changes the store. If so, a later answer does not tell whether an earlier, unanswered try took
-    /// effect.
+    /// Whether the call is a write. If so, an attempt without a response has an unknown outcome.
     const CHANGES: bool;
 
-    /// How long the store may wait before it answers, for requests that say so.
+    /// The long-poll timeout, if the request has one.
     fn wait_ms(&mut self) -> Option<&mut u64> {
         None
     }
@@ -20,6 +21,6 @@ pub trait Method: Message + Clone + Default + 'static {
 pub trait Paged: Method {
     fn page_token(&mut self) -> &mut String;
 
-    /// Returns the token of the page after this one. The token is empty after the last page.
+    /// Returns the next page's token, which is empty on the last page.
     fn next(page: &Self::Answer) -> &str;
 }

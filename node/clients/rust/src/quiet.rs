@@ -1,5 +1,5 @@
-//! Lets a task go on as long as its parts wake each other. Through the scheduler each such wake would cost a round
-//! there, and often that of another thread.
+//! Polls a future again immediately when it wakes itself. Going through the scheduler would add latency, and often
+//! wake another thread.
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
@@ -9,16 +9,16 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use crate::locked;
 
-/// Rounds after which other tasks get their turn.
-const ROUNDS_MAX: usize = 8;
+/// Consecutive polls before yielding to other tasks.
+const POLLS_MAX: usize = 8;
 
-struct Signal {
+struct LocalWaker {
     is_running: AtomicBool,
     is_woken: AtomicBool,
     task: Mutex<Waker>,
 }
 
-impl Wake for Signal {
+impl Wake for LocalWaker {
     fn wake(self: Arc<Self>) {
         self.wake_by_ref();
     }
@@ -31,31 +31,31 @@ impl Wake for Signal {
     }
 }
 
-/// Runs a future whose parts wake each other.
+/// Runs a future whose branches wake each other, such as an HTTP/2 connection and its streams.
 pub async fn until_quiet<F: Future>(future: F) -> F::Output {
     let mut future = pin!(future);
-    let signal = Arc::new(Signal {
+    let local = Arc::new(LocalWaker {
         is_running: AtomicBool::new(false),
         is_woken: AtomicBool::new(false),
         task: Mutex::new(Waker::noop().clone()),
     });
-    let waker = Waker::from(signal.clone());
-    poll_fn(|of_task| {
-        locked(&signal.task).clone_from(of_task.waker());
-        signal.is_running.store(true, Ordering::SeqCst);
-        for _ in 0..ROUNDS_MAX {
-            signal.is_woken.store(false, Ordering::SeqCst);
+    let waker = Waker::from(local.clone());
+    poll_fn(|cx| {
+        locked(&local.task).clone_from(cx.waker());
+        local.is_running.store(true, Ordering::SeqCst);
+        for _ in 0..POLLS_MAX {
+            local.is_woken.store(false, Ordering::SeqCst);
             if let Poll::Ready(output) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
                 return Poll::Ready(output);
             }
-            if !signal.is_woken.load(Ordering::SeqCst) {
+            if !local.is_woken.load(Ordering::SeqCst) {
                 break;
             }
         }
-        signal.is_running.store(false, Ordering::SeqCst);
-        // A wake that came while `is_running` was still set has not reached the task.
-        if signal.is_woken.load(Ordering::SeqCst) {
-            of_task.waker().wake_by_ref();
+        local.is_running.store(false, Ordering::SeqCst);
+        // A wake-up while `is_running` was set was not forwarded to the task.
+        if local.is_woken.load(Ordering::SeqCst) {
+            cx.waker().wake_by_ref();
         }
         Poll::Pending
     })
@@ -70,9 +70,9 @@ mod tests {
 
     use super::*;
 
-    /// Two parts of one task pass a number to and fro, and threads send others.
+    /// Two branches of one task bounce numbers between them while other threads send more.
     #[tokio::test(flavor = "multi_thread")]
-    async fn no_wake_is_lost_between_parts_or_from_other_threads() {
+    async fn no_wake_up_is_lost_between_branches_or_threads() {
         const EACH: u64 = 20_000;
         let (to_first, mut first) = mpsc::unbounded_channel::<u64>();
         let (to_second, mut second) = mpsc::unbounded_channel::<u64>();
@@ -82,13 +82,13 @@ mod tests {
                 std::thread::spawn(move || (0..EACH).for_each(|_| to_first.send(3).unwrap()))
             })
             .collect();
-        let parts = async move {
-            let passes = async {
+        let branches = async move {
+            let forward = async {
                 while let Some(left) = first.recv().await {
                     to_second.send(left).unwrap();
                 }
             };
-            let counts = async {
+            let count = async {
                 let mut done = 0;
                 while done < 3 * EACH {
                     match second.recv().await.unwrap() {
@@ -98,11 +98,11 @@ mod tests {
                 }
             };
             tokio::select! {
-                () = passes => {}
-                () = counts => {}
+                () = forward => {}
+                () = count => {}
             }
         };
-        let done = tokio::spawn(until_quiet(parts));
+        let done = tokio::spawn(until_quiet(branches));
         tokio::time::timeout(Duration::from_secs(60), done)
             .await
             .expect("a wake was lost")

@@ -1,4 +1,4 @@
-//! Turns PEM texts into rustls settings, and connects to an address whose certificate may carry any name.
+//! Builds rustls configurations from PEM, and dials TCP and TLS connections.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,10 +11,10 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-/// Time limit for opening one connection, including the TLS handshake.
+/// Timeout for opening a connection, including the TLS handshake.
 pub const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Settings for mutual TLS: the trusted CA and the client's own certificate and key, as PEM texts.
+/// Settings for mutual TLS: the trusted CA and the client certificate and key, as PEM.
 #[derive(Clone)]
 pub struct ClientTls {
     pub ca_pem: String,
@@ -32,11 +32,11 @@ impl std::fmt::Debug for ClientTls {
 /// Why a connection could not be opened. Nothing was sent.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
-    /// A certificate, key or name in the client's own settings cannot be used.
+    /// A certificate, key or name in the client's settings is invalid.
     #[error("TLS settings: {0}")]
     Settings(String),
-    /// The server refused the client, or its certificate does not carry the name.
-    #[error("TLS with {address} as {server_name}: {reason}")]
+    /// The server rejected the client, or its certificate failed verification.
+    #[error("TLS handshake with {address} as {server_name} failed: {reason}")]
     Handshake {
         address: String,
         server_name: String,
@@ -44,15 +44,15 @@ pub enum ConnectError {
     },
     #[error("{address} is unreachable: {reason}")]
     Unreachable { address: String, reason: String },
-    #[error("{address} did not answer within {} ms", DIAL_TIMEOUT.as_millis())]
+    #[error("connecting to {address} timed out after {} ms", DIAL_TIMEOUT.as_millis())]
     TimedOut { address: String },
 }
 
-fn settings<E: std::fmt::Display>(what: &str) -> impl Fn(E) -> ConnectError {
+fn invalid_setting<E: std::fmt::Display>(what: &str) -> impl Fn(E) -> ConnectError {
     move |error| ConnectError::Settings(format!("{what}: {error}"))
 }
 
-/// Returns TLS settings for a client that offers HTTP/2 and, if `identity` is given, shows its own certificate.
+/// Returns a client configuration for HTTP/2. `identity` is the certificate and key for mutual TLS.
 pub fn client_config(
     ca_pem: &str,
     identity: Option<(&str, &str)>,
@@ -60,64 +60,64 @@ pub fn client_config(
 ) -> Result<ClientConfig, ConnectError> {
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(ca_pem.as_bytes()) {
-        let certificate = certificate.map_err(settings("CA bundle"))?;
-        roots.add(certificate).map_err(settings("CA bundle"))?;
+        let certificate = certificate.map_err(invalid_setting("CA bundle"))?;
+        roots
+            .add(certificate)
+            .map_err(invalid_setting("CA bundle"))?;
     }
     if roots.is_empty() {
         return Err(ConnectError::Settings(
-            "the CA bundle holds no certificate".to_owned(),
+            "the CA bundle contains no certificate".to_owned(),
         ));
     }
-    let unusable = |error: rustls::Error| ConnectError::Settings(error.to_string());
+    let invalid = |error: rustls::Error| ConnectError::Settings(error.to_string());
     let builder =
         ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
             .with_protocol_versions(versions)
-            .map_err(unusable)?
+            .map_err(invalid)?
             .with_root_certificates(roots);
     let mut config = match identity {
         None => builder.with_no_client_auth(),
         Some((cert_pem, key_pem)) => {
             let chain = CertificateDer::pem_slice_iter(cert_pem.as_bytes())
                 .collect::<Result<Vec<_>, _>>()
-                .map_err(settings("certificate"))?;
-            let key = PrivateKeyDer::from_pem_slice(key_pem.as_bytes()).map_err(settings("key"))?;
-            builder
-                .with_client_auth_cert(chain, key)
-                .map_err(unusable)?
+                .map_err(invalid_setting("certificate"))?;
+            let key = PrivateKeyDer::from_pem_slice(key_pem.as_bytes())
+                .map_err(invalid_setting("key"))?;
+            builder.with_client_auth_cert(chain, key).map_err(invalid)?
         }
     };
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(config)
 }
 
-/// The settings of TLS, and the name that a certificate must carry. That name and the dialled address need not agree.
+/// Dials with TLS and verifies `server_name`, which may differ from the dialed address.
 #[derive(Clone)]
-pub(crate) struct Dialler {
+pub(crate) struct TlsDialer {
     pub server_name: ServerName<'static>,
     pub config: Arc<ClientConfig>,
 }
 
-impl Dialler {
-    pub fn new(name: &str, config: Arc<ClientConfig>) -> Result<Dialler, ConnectError> {
+impl TlsDialer {
+    pub fn new(name: &str, config: Arc<ClientConfig>) -> Result<TlsDialer, ConnectError> {
         let server_name = ServerName::try_from(name.to_owned());
-        Ok(Dialler {
-            server_name: server_name.map_err(settings(&format!("server name {name:?}")))?,
+        Ok(TlsDialer {
+            server_name: server_name.map_err(invalid_setting(&format!("server name {name:?}")))?,
             config,
         })
     }
 
     pub async fn dial(self, address: &str) -> Result<TlsStream<TcpStream>, ConnectError> {
-        let open = async { self.over(tcp(address).await?, address).await };
-        in_time(address, open).await
+        let open = async { self.handshake(dial_tcp(address).await?, address).await };
+        with_dial_timeout(address, open).await
     }
 
-    /// Performs the TLS handshake over a stream that already leads to the address.
-    pub async fn over<S>(self, stream: S, address: &str) -> Result<TlsStream<S>, ConnectError>
+    pub async fn handshake<S>(self, stream: S, address: &str) -> Result<TlsStream<S>, ConnectError>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let shaken = TlsConnector::from(self.config).connect(self.server_name.clone(), stream);
-        shaken.await.map_err(|error| ConnectError::Handshake {
+        let connect = TlsConnector::from(self.config).connect(self.server_name.clone(), stream);
+        connect.await.map_err(|error| ConnectError::Handshake {
             address: address.to_owned(),
             server_name: self.server_name.to_str().into_owned(),
             reason: error.to_string(),
@@ -125,8 +125,7 @@ impl Dialler {
     }
 }
 
-/// Gives the opening of a connection its time limit.
-pub(crate) async fn in_time<T>(
+pub(crate) async fn with_dial_timeout<T>(
     address: &str,
     open: impl Future<Output = Result<T, ConnectError>>,
 ) -> Result<T, ConnectError> {
@@ -142,14 +141,14 @@ pub(crate) fn unreachable(address: &str, reason: impl ToString) -> ConnectError 
     }
 }
 
-pub(crate) async fn tcp(address: &str) -> Result<TcpStream, ConnectError> {
+pub(crate) async fn dial_tcp(address: &str) -> Result<TcpStream, ConnectError> {
     let failed = |error| unreachable(address, error);
     let socket = TcpStream::connect(address).await.map_err(failed)?;
     socket.set_nodelay(true).map_err(failed)?;
     Ok(socket)
 }
 
-/// Returns the SHA-256 of `bytes` in hex. The TLS library's hash saves another crate.
+/// Returns the SHA-256 of `bytes` in hex. Using rustls's hash avoids another dependency.
 pub fn sha256_hex(bytes: &[u8]) -> String {
     let suite = rustls::crypto::ring::cipher_suite::TLS13_AES_128_GCM_SHA256;
     let hash = suite

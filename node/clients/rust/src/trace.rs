@@ -1,5 +1,4 @@
-//! Traces go with tasks, in programs that use OpenTelemetry: a create carries the current trace, and each attempt is a span
-//! of it.
+//! OpenTelemetry propagation: a new task carries the current trace context, and each attempt is a span in that trace.
 
 use std::future::Future;
 
@@ -11,23 +10,27 @@ use opentelemetry::{Context, KeyValue, global};
 use crate::v1;
 use crate::worker::Failure;
 
-/// Makes a new task part of the current trace, unless the task names one.
-pub(crate) fn carry(task: &mut v1::NewTask) {
+/// Adds the current trace context to a task that has none.
+pub(crate) fn inject(task: &mut v1::NewTask) {
     if !task.traceparent.is_empty() {
         return;
     }
     Context::map_current(|context| {
         let span = context.span();
-        let here = span.span_context();
-        if here.is_valid() {
-            let flags = here.trace_flags() & TraceFlags::SAMPLED;
-            task.traceparent = format!("00-{}-{}-{flags:02x}", here.trace_id(), here.span_id());
-            task.tracestate = here.trace_state().header();
+        let current = span.span_context();
+        if current.is_valid() {
+            let flags = current.trace_flags() & TraceFlags::SAMPLED;
+            task.traceparent = format!(
+                "00-{}-{}-{flags:02x}",
+                current.trace_id(),
+                current.span_id()
+            );
+            task.tracestate = current.trace_state().header();
         }
     });
 }
 
-/// Returns the span that the task's `traceparent` names, if it has one.
+/// Parses the task's trace context.
 fn parent(task: &v1::Task) -> Option<SpanContext> {
     let mut parts = task.traceparent.split('-').skip(1);
     let trace = TraceId::from_hex(parts.next()?).ok()?;
@@ -39,8 +42,8 @@ fn parent(task: &v1::Task) -> Option<SpanContext> {
     parent.is_valid().then_some(parent)
 }
 
-/// Lets a handler work within the trace of its task. A failure marks the span of the attempt.
-pub(crate) fn attempt<T, F, H>(
+/// Runs a handler in a consumer span of the task's trace. A failure sets the span's status.
+pub(crate) fn instrument<T, F, H>(
     task: v1::Task,
     handler: H,
 ) -> impl Future<Output = Result<T, Failure>>
@@ -48,7 +51,7 @@ where
     F: Future<Output = Result<T, Failure>>,
     H: Fn(v1::Task) -> F,
 {
-    let before = match parent(&task) {
+    let parent_context = match parent(&task) {
         Some(parent) => Context::new().with_remote_span_context(parent),
         None => Context::new(),
     };
@@ -62,18 +65,18 @@ where
             KeyValue::new("messaging.destination.name", task.queue.clone()),
             KeyValue::new("messaging.message.id", task.id.clone()),
         ]);
-    let context = before.with_span(span.start_with_context(&tracer, &before));
+    let context = parent_context.with_span(span.start_with_context(&tracer, &parent_context));
     let work = {
         let _current = context.clone().attach();
         handler(task)
     };
     async move {
-        let done = work.with_context(context.clone()).await;
-        if let Err(failure) = &done {
+        let result = work.with_context(context.clone()).await;
+        if let Err(failure) = &result {
             let status = Status::error(failure.error.clone());
             context.span().set_status(status);
         }
         context.span().end();
-        done
+        result
     }
 }

@@ -1,4 +1,4 @@
-//! A worker claims tasks, runs a handler for each, extends the leases meanwhile and settles the tasks.
+//! The worker loop: claims tasks, runs a handler for each while renewing its lease, and settles it.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -11,38 +11,40 @@ use tokio::time::Instant;
 use tonic::Code;
 
 use crate::client::TaskStoreClient;
-use crate::error::{CallError, Verdict};
-use crate::lease::Given;
+use crate::error::{CallError, RetryAction};
+use crate::lease::Heartbeat;
 use crate::{ERROR_BYTES_MAX, v1};
 
-/// Pause after a claim that failed for good, for example because of a refused queue name, and after a claim
-/// without a wait that found nothing.
-const CLAIM_REST: Duration = Duration::from_secs(1);
-/// Limits the tasks of one claim; the next claim fetches more.
+/// Delay after a failed claim, and after an empty one without long polling.
+const CLAIM_RETRY_DELAY: Duration = Duration::from_secs(1);
 const CLAIM_TASKS_MAX: usize = v1::bounds::CLAIM_TASKS_MAX as usize;
+/// Log filters use the crate name that applications depend on.
+const LOG_TARGET: &str = "taskstore_api::worker";
 
+/// Processes the tasks of one or more queues.
 #[derive(Debug, Clone)]
 pub struct Worker {
     pub client: TaskStoreClient,
     pub namespace: String,
-    /// The queues are tried in order.
+    /// Queues to claim from, tried in order.
     pub queues: Vec<String>,
-    /// How many tasks run at a time.
+    /// Concurrency: the maximum number of handlers that run at once.
     pub parallel: usize,
-    /// 0 means each task's own lease.
+    /// Lease duration; 0 means each task's own.
     pub lease_ms: u64,
+    /// Long-poll timeout of each claim.
     pub wait_ms: u64,
-    /// The worker's name, which is shown to people who look at tasks.
+    /// Worker name, shown on the tasks that it runs.
     pub name: String,
 }
 
-/// How a task failed.
+/// A handler's error, which fails the attempt.
 #[derive(Debug, Clone, Default)]
 pub struct Failure {
     pub error: String,
-    /// When set, replaces the back-off before the next attempt.
+    /// Delay before the next attempt, overriding the queue's backoff.
     pub retry_after_ms: Option<u64>,
-    /// Discards the task: no further attempt is made.
+    /// Dead-letters the task instead of retrying it.
     pub discard: bool,
 }
 
@@ -56,8 +58,8 @@ impl<E: std::error::Error> From<E> for Failure {
 }
 
 impl Worker {
-    /// Claims and runs tasks until `stop`, then finishes the running ones. The handler may run more than once
-    /// for a task: when a lease expires, its run is dropped and the store rejects that run's effects.
+    /// Processes tasks until `stop` resolves, and then waits for the running ones. Delivery is at-least-once: if a lease
+    /// is lost, the handler's future is dropped and the task may run again.
     pub async fn run<H, F>(&self, handler: H, stop: impl Future<Output = ()>)
     where
         H: Fn(v1::Task) -> F + Clone + Send + 'static,
@@ -66,13 +68,12 @@ impl Worker {
         let parallel = self.parallel.max(1);
         let (slots, settles) = (Semaphore::new(parallel), Semaphore::new(parallel));
         let (slots, settles) = (Arc::new(slots), Arc::new(settles));
-        let (stops, stopping) = watch::channel(false);
+        let (stopping_sender, stopping) = watch::channel(false);
         let mut running = JoinSet::new();
         tokio::pin!(stop);
         loop {
             let claim = async {
-                // A claim waits for one free slot, then takes all free ones, so that it fetches as many tasks
-                // as fit.
+                // Wait for one free slot, then take all free ones, so that one claim fills them.
                 let first = slots.clone().acquire_owned().await;
                 let mut taken = first.expect("the semaphore is never closed");
                 let free = slots.available_permits().min(CLAIM_TASKS_MAX - 1) as u32;
@@ -82,7 +83,7 @@ impl Worker {
                 let sent = Instant::now();
                 (sent, self.claim(taken.num_permits() as u32).await, taken)
             };
-            // The slots for which no task comes are free again at the end of this round.
+            // Unused slots are returned at the end of this iteration.
             let (sent, claimed, mut taken) = tokio::select! {
                 claimed = claim => claimed,
                 () = &mut stop => break,
@@ -90,31 +91,31 @@ impl Worker {
             match claimed {
                 Ok(tasks) => {
                     if tasks.is_empty() && self.wait_ms == 0 {
-                        tokio::time::sleep(CLAIM_REST).await;
+                        tokio::time::sleep(CLAIM_RETRY_DELAY).await;
                     }
-                    let answered = Instant::now();
+                    let received = Instant::now();
                     for task in tasks {
-                        let one = OneTask {
+                        let attempt = Attempt {
                             client: self.client.clone(),
                             sent,
-                            answered,
+                            received,
                             lease_ms: self.lease_ms,
                             claimed: task,
                             stopping: stopping.clone(),
                             slot: taken.split(1),
                             settles: settles.clone(),
                         };
-                        running.spawn(one.run(handler.clone()));
+                        running.spawn(attempt.run(handler.clone()));
                     }
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "a claim failed");
-                    tokio::time::sleep(CLAIM_REST).await;
+                    tracing::warn!(target: LOG_TARGET, %error, "failed to claim tasks");
+                    tokio::time::sleep(CLAIM_RETRY_DELAY).await;
                 }
             }
             while running.try_join_next().is_some() {}
         }
-        stops.send_replace(true);
+        stopping_sender.send_replace(true);
         while running.join_next().await.is_some() {}
     }
 
@@ -132,22 +133,22 @@ impl Worker {
     }
 }
 
-struct OneTask {
+struct Attempt {
     client: TaskStoreClient,
-    /// The lease began at some moment between `sent` and `answered`.
+    /// The lease started at some point between `sent` and `received`.
     sent: Instant,
-    answered: Instant,
-    /// The lease length that each extend asks for.
+    received: Instant,
+    /// The duration that each extend requests.
     lease_ms: u64,
     claimed: v1::ClaimedTask,
-    /// Turns true once the worker stops claiming and only finishes running tasks.
+    /// True during graceful shutdown.
     stopping: watch::Receiver<bool>,
     slot: Option<OwnedSemaphorePermit>,
-    /// Bounds the tasks that have no slot any more and are not settled yet.
+    /// Limits the tasks that have given up their slot but are not settled yet.
     settles: Arc<Semaphore>,
 }
 
-impl OneTask {
+impl Attempt {
     async fn run<H, F>(mut self, handler: H)
     where
         H: Fn(v1::Task) -> F + Send + 'static,
@@ -162,22 +163,22 @@ impl OneTask {
         };
         let mut work = JoinSet::new();
         #[cfg(feature = "opentelemetry")]
-        work.spawn(crate::trace::attempt(task, handler));
+        work.spawn(crate::trace::instrument(task, handler));
         #[cfg(not(feature = "opentelemetry"))]
         work.spawn(handler(task));
-        let length = Duration::from_millis(self.claimed.lease_ms);
-        let given = Given {
+        let duration = Duration::from_millis(self.claimed.lease_ms);
+        let heartbeat = Heartbeat {
             lease: lease.clone(),
             lease_ms: self.lease_ms,
-            length,
-            since: self.sent,
-            limit: self.answered + length,
-            thirds: 3,
+            duration,
+            renewed_at: self.sent,
+            deadline: self.received + duration,
+            deadline_thirds: 3,
         };
         let outcome = tokio::select! {
             outcome = work.join_next() => outcome,
-            () = given.keep(&self.client) => {
-                tracing::warn!(id = lease.id, "the lease was lost; the run is dropped");
+            () = heartbeat.run(&self.client) => {
+                tracing::warn!(target: LOG_TARGET, id = lease.id, "lease lost; cancelling the handler");
                 return;
             }
         };
@@ -188,12 +189,12 @@ impl OneTask {
                 ..Failure::default()
             }),
         };
-        let place = self.settles.clone().try_acquire_owned().ok();
+        let settle_permit = self.settles.clone().try_acquire_owned().ok();
         let mut slot = self.slot.take();
-        // The slot is free as soon as the settle is on its way. So the next claim leaves in the same write, and mostly
-        // shares an entry of the log with the settle.
+        // Free the slot as soon as the settle is queued, so that the next claim shares its write, and usually its log
+        // entry.
         let free = async {
-            if place.is_some() {
+            if settle_permit.is_some() {
                 slot = None;
             }
         };
@@ -201,8 +202,8 @@ impl OneTask {
         drop(slot);
     }
 
-    /// Settles the task and retries until the store has answered: no lease expires while there is no leader,
-    /// and finished work should not be repeated. A worker that is stopping gives up after one failed call.
+    /// Retries past the call deadline, because lease timers pause while there is no leader and finished work should not
+    /// be repeated. During shutdown, gives up after one failed call.
     async fn settle(&self, lease: v1::Lease, mut outcome: Result<Bytes, Failure>) {
         loop {
             let settled = match &outcome {
@@ -226,13 +227,12 @@ impl OneTask {
             };
             let Err(error) = settled else { return };
             if outcome.is_ok() && error.code == Code::InvalidArgument {
-                // The store would refuse this result each time, so the task fails with the reason for people to
-                // read.
+                // The store will never accept this result, so fail the attempt with the reason.
                 outcome = Err(Failure::from(error));
                 continue;
             }
-            tracing::warn!(%error, id = lease.id, "a task could not be settled");
-            if error.verdict() == Verdict::Final || *self.stopping.borrow() {
+            tracing::warn!(target: LOG_TARGET, %error, id = lease.id, "failed to settle task");
+            if error.retry_action() == RetryAction::Stop || *self.stopping.borrow() {
                 return;
             }
         }

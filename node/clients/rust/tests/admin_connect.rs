@@ -1,5 +1,5 @@
-//! Tests the admin connection over real TLS on loopback: the certificate's synthetic name decides, not the
-//! address.
+//! Tests the admin connection over real TLS on loopback: the certificate is verified against the member's
+//! synthetic name, not its address.
 
 use std::sync::Arc;
 
@@ -47,7 +47,7 @@ impl Ca {
     }
 }
 
-/// Starts a server that answers every call with 404, over mutual TLS as `NAME`.
+/// Starts a server that responds to every call with 404, over mutual TLS as `NAME`.
 async fn serve(ca: &Ca) -> String {
     let mut roots = rustls::RootCertStore::empty();
     roots
@@ -102,15 +102,15 @@ async fn a_call_reaches_the_member_under_its_synthetic_name() {
     let mut client = taskstore_api::admin::connect(&address, NAME, ca.client())
         .await
         .unwrap();
-    let answer = client
+    let status = client
         .snapshot(taskstore_api::v1::SnapshotRequest {})
         .await
         .unwrap_err();
-    assert_eq!(answer.code(), tonic::Code::Unimplemented, "{answer:?}");
+    assert_eq!(status.code(), tonic::Code::Unimplemented, "{status:?}");
 }
 
 #[tokio::test]
-async fn another_member_under_the_same_address_is_refused() {
+async fn a_different_member_at_the_same_address_is_rejected() {
     let ca = Ca::new();
     let address = serve(&ca).await;
     let other = NAME.replace("m1", "m2");
@@ -121,7 +121,7 @@ async fn another_member_under_the_same_address_is_refused() {
 }
 
 #[tokio::test]
-async fn a_foreign_ca_and_a_closed_port_and_bad_settings_are_told_apart() {
+async fn an_unknown_ca_a_closed_port_and_bad_settings_give_distinct_errors() {
     let ca = Ca::new();
     let address = serve(&ca).await;
     let foreign = ClientTls {
@@ -150,7 +150,7 @@ async fn a_foreign_ca_and_a_closed_port_and_bad_settings_are_told_apart() {
 }
 
 #[tokio::test]
-async fn a_stream_that_is_open_already_is_used_once() {
+async fn connect_over_uses_an_existing_stream_and_verifies_the_name() {
     let ca = Ca::new();
     let address = serve(&ca).await;
     let forwarded = async || tokio::net::TcpStream::connect(&address).await.unwrap();
@@ -158,11 +158,11 @@ async fn a_stream_that_is_open_already_is_used_once() {
         taskstore_api::admin::connect_over(forwarded().await, "pod", NAME, ca.client())
             .await
             .unwrap();
-    let answer = client
+    let status = client
         .snapshot(taskstore_api::v1::SnapshotRequest {})
         .await
         .unwrap_err();
-    assert_eq!(answer.code(), tonic::Code::Unimplemented, "{answer:?}");
+    assert_eq!(status.code(), tonic::Code::Unimplemented, "{status:?}");
 
     let other = NAME.replace("m1", "m2");
     let error = taskstore_api::admin::connect_over(forwarded().await, "pod", &other, ca.client())

@@ -1,4 +1,4 @@
-//! Tests the client against members that fail in many ways: it keeps trying, and no retry takes effect twice.
+//! Tests retries, failover and the worker against mock members that serve unary gRPC.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex};
@@ -14,7 +14,7 @@ use tonic::{Code, Request, Response, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
 #[derive(Debug, PartialEq)]
-enum Seen {
+enum Received {
     Create(String),
     Claim(v1::ClaimRequest),
     Extend,
@@ -24,35 +24,35 @@ enum Seen {
 }
 
 #[derive(Clone)]
-struct Member {
-    seen: mpsc::UnboundedSender<Seen>,
-    /// The next answers, in order: a refusal, or `None` for success. An empty queue means success.
-    answers: Arc<Mutex<VecDeque<Option<Status>>>>,
+struct MockMember {
+    received: mpsc::UnboundedSender<Received>,
+    /// Scripted responses: an error, or `None` for success. Once they run out, every call succeeds.
+    responses: Arc<Mutex<VecDeque<Option<Status>>>>,
     /// Tasks that the first claim returns.
     tasks: Arc<Mutex<Vec<v1::ClaimedTask>>>,
-    /// The latest incarnation that the caller of each create said it knows.
-    known: Arc<Mutex<Vec<Option<u16>>>>,
+    /// The incarnation header of each create.
+    incarnations: Arc<Mutex<Vec<Option<u16>>>>,
 }
 
-/// Id of a task that a claim waits for longer than the task's lease.
+/// Id of a task whose claim long-polls for longer than its lease.
 const LATE: &str = "late";
 const LEASE: Duration = Duration::from_millis(300);
 
 /// The incarnation of every member in these tests.
 const INCARNATION: u16 = 2;
 
-fn refusal(code: Code, reason: &str) -> Status {
+fn rejection(code: Code, reason: &str) -> Status {
     let details = ErrorDetails::with_error_info(reason, "taskstore.dev", HashMap::new());
-    Status::with_error_details(code, "refused", details)
+    Status::with_error_details(code, "rejected", details)
 }
 
-impl Member {
-    fn answer<T>(&self, seen: Seen, answer: T) -> Result<Response<T>, Status> {
-        let _ = self.seen.send(seen);
-        match self.answers.lock().unwrap().pop_front().flatten() {
-            Some(refusal) => Err(refusal),
+impl MockMember {
+    fn respond<T>(&self, received: Received, body: T) -> Result<Response<T>, Status> {
+        let _ = self.received.send(received);
+        match self.responses.lock().unwrap().pop_front().flatten() {
+            Some(rejection) => Err(rejection),
             None => {
-                let mut response = Response::new(answer);
+                let mut response = Response::new(body);
                 let metadata = response.metadata_mut();
                 metadata.insert(INCARNATION_HEADER, INCARNATION.into());
                 Ok(response)
@@ -61,21 +61,22 @@ impl Member {
     }
 }
 
-type Answer<T> = Result<Response<T>, Status>;
+type GrpcResult<T> = Result<Response<T>, Status>;
 
-fn not_asked<T>() -> Answer<T> {
+fn unimplemented<T>() -> GrpcResult<T> {
     Err(Status::unimplemented("not part of these tests"))
 }
 
 #[tonic::async_trait]
-impl Tasks for Member {
-    async fn create(&self, request: Request<v1::CreateRequest>) -> Answer<v1::CreateResponse> {
-        let known = request.metadata().get(INCARNATION_HEADER);
-        let known = known.map(|known| known.to_str().unwrap().parse().unwrap());
-        self.known.lock().unwrap().push(known);
+impl Tasks for MockMember {
+    async fn create(&self, request: Request<v1::CreateRequest>) -> GrpcResult<v1::CreateResponse> {
+        let incarnations = request.metadata().get(INCARNATION_HEADER);
+        let incarnations =
+            incarnations.map(|incarnations| incarnations.to_str().unwrap().parse().unwrap());
+        self.incarnations.lock().unwrap().push(incarnations);
         let id = request.into_inner().task.unwrap_or_default().id;
-        self.answer(
-            Seen::Create(id.clone()),
+        self.respond(
+            Received::Create(id.clone()),
             v1::CreateResponse {
                 id,
                 revision: 1,
@@ -83,7 +84,7 @@ impl Tasks for Member {
             },
         )
     }
-    async fn claim(&self, request: Request<v1::ClaimRequest>) -> Answer<v1::ClaimResponse> {
+    async fn claim(&self, request: Request<v1::ClaimRequest>) -> GrpcResult<v1::ClaimResponse> {
         let request = request.into_inner();
         let tasks = std::mem::take(&mut *self.tasks.lock().unwrap());
         match tasks.first().and_then(|first| first.task.as_ref()) {
@@ -91,11 +92,11 @@ impl Tasks for Member {
             Some(task) if task.id == LATE => tokio::time::sleep(2 * LEASE).await,
             Some(_) => {}
         }
-        self.answer(Seen::Claim(request), v1::ClaimResponse { tasks })
+        self.respond(Received::Claim(request), v1::ClaimResponse { tasks })
     }
-    async fn extend(&self, request: Request<v1::ExtendRequest>) -> Answer<v1::ExtendResponse> {
-        self.answer(
-            Seen::Extend,
+    async fn extend(&self, request: Request<v1::ExtendRequest>) -> GrpcResult<v1::ExtendResponse> {
+        self.respond(
+            Received::Extend,
             v1::ExtendResponse {
                 lease_ms: match request.into_inner().lease_ms {
                     0 => LEASE.as_millis() as u64,
@@ -104,107 +105,113 @@ impl Tasks for Member {
             },
         )
     }
-    async fn complete(&self, request: Request<v1::CompleteRequest>) -> Answer<v1::SettleResponse> {
-        self.answer(
-            Seen::Complete(request.into_inner()),
+    async fn complete(
+        &self,
+        request: Request<v1::CompleteRequest>,
+    ) -> GrpcResult<v1::SettleResponse> {
+        self.respond(
+            Received::Complete(request.into_inner()),
             v1::SettleResponse::default(),
         )
     }
-    async fn fail(&self, request: Request<v1::FailRequest>) -> Answer<v1::SettleResponse> {
-        self.answer(
-            Seen::Fail(request.into_inner()),
+    async fn fail(&self, request: Request<v1::FailRequest>) -> GrpcResult<v1::SettleResponse> {
+        self.respond(
+            Received::Fail(request.into_inner()),
             v1::SettleResponse::default(),
         )
     }
     async fn create_batch(
         &self,
         _: Request<v1::CreateBatchRequest>,
-    ) -> Answer<v1::CreateBatchResponse> {
-        not_asked()
+    ) -> GrpcResult<v1::CreateBatchResponse> {
+        unimplemented()
     }
-    async fn release(&self, _: Request<v1::ReleaseRequest>) -> Answer<v1::SettleResponse> {
-        not_asked()
+    async fn release(&self, _: Request<v1::ReleaseRequest>) -> GrpcResult<v1::SettleResponse> {
+        unimplemented()
     }
     async fn settle_batch(
         &self,
         _: Request<v1::SettleBatchRequest>,
-    ) -> Answer<v1::SettleBatchResponse> {
-        not_asked()
+    ) -> GrpcResult<v1::SettleBatchResponse> {
+        unimplemented()
     }
-    async fn run(&self, _: Request<v1::RunRequest>) -> Answer<v1::SettleResponse> {
-        not_asked()
+    async fn run(&self, _: Request<v1::RunRequest>) -> GrpcResult<v1::SettleResponse> {
+        unimplemented()
     }
-    async fn cancel(&self, _: Request<v1::CancelRequest>) -> Answer<v1::SettleResponse> {
-        not_asked()
+    async fn cancel(&self, _: Request<v1::CancelRequest>) -> GrpcResult<v1::SettleResponse> {
+        unimplemented()
     }
-    async fn delete(&self, _: Request<v1::DeleteRequest>) -> Answer<v1::SettleResponse> {
-        not_asked()
+    async fn delete(&self, _: Request<v1::DeleteRequest>) -> GrpcResult<v1::SettleResponse> {
+        unimplemented()
     }
-    async fn act(&self, _: Request<v1::ActRequest>) -> Answer<v1::ActResponse> {
-        not_asked()
+    async fn act(&self, _: Request<v1::ActRequest>) -> GrpcResult<v1::ActResponse> {
+        unimplemented()
     }
-    async fn get(&self, _: Request<v1::GetRequest>) -> Answer<v1::Task> {
-        not_asked()
+    async fn get(&self, _: Request<v1::GetRequest>) -> GrpcResult<v1::Task> {
+        unimplemented()
     }
-    async fn list(&self, _: Request<v1::ListRequest>) -> Answer<v1::ListResponse> {
-        not_asked()
+    async fn list(&self, _: Request<v1::ListRequest>) -> GrpcResult<v1::ListResponse> {
+        unimplemented()
     }
     async fn queue_stats(
         &self,
         _: Request<v1::QueueStatsRequest>,
-    ) -> Answer<v1::QueueStatsResponse> {
-        not_asked()
+    ) -> GrpcResult<v1::QueueStatsResponse> {
+        unimplemented()
     }
     async fn list_queues(
         &self,
         _: Request<v1::ListQueuesRequest>,
-    ) -> Answer<v1::ListQueuesResponse> {
-        not_asked()
+    ) -> GrpcResult<v1::ListQueuesResponse> {
+        unimplemented()
     }
     async fn list_members(
         &self,
         _: Request<v1::ListMembersRequest>,
-    ) -> Answer<v1::ListMembersResponse> {
-        not_asked()
+    ) -> GrpcResult<v1::ListMembersResponse> {
+        unimplemented()
     }
 }
 
 #[tonic::async_trait]
-impl Records for Member {
-    async fn write(&self, request: Request<v1::WriteRequest>) -> Answer<v1::WriteResponse> {
+impl Records for MockMember {
+    async fn write(&self, request: Request<v1::WriteRequest>) -> GrpcResult<v1::WriteResponse> {
         let written = v1::WriteResponse {
             done: true,
             ..Default::default()
         };
-        self.answer(Seen::Write(request.into_inner()), written)
+        self.respond(Received::Write(request.into_inner()), written)
     }
-    async fn get(&self, _: Request<v1::GetRecordsRequest>) -> Answer<v1::GetRecordsResponse> {
-        not_asked()
+    async fn get(&self, _: Request<v1::GetRecordsRequest>) -> GrpcResult<v1::GetRecordsResponse> {
+        unimplemented()
     }
-    async fn list(&self, _: Request<v1::ListRecordsRequest>) -> Answer<v1::ListRecordsResponse> {
-        not_asked()
+    async fn list(
+        &self,
+        _: Request<v1::ListRecordsRequest>,
+    ) -> GrpcResult<v1::ListRecordsResponse> {
+        unimplemented()
     }
-    async fn changes(&self, _: Request<v1::ChangesRequest>) -> Answer<v1::ChangesResponse> {
-        not_asked()
+    async fn changes(&self, _: Request<v1::ChangesRequest>) -> GrpcResult<v1::ChangesResponse> {
+        unimplemented()
     }
 }
 
-struct Running {
+struct MockHandle {
     address: String,
     tasks: Arc<Mutex<Vec<v1::ClaimedTask>>>,
-    known: Arc<Mutex<Vec<Option<u16>>>>,
-    seen: mpsc::UnboundedReceiver<Seen>,
+    incarnations: Arc<Mutex<Vec<Option<u16>>>>,
+    received: mpsc::UnboundedReceiver<Received>,
 }
 
-async fn member(answers: Vec<Option<Status>>, tasks: Vec<v1::ClaimedTask>) -> Running {
-    let (sender, seen) = mpsc::unbounded_channel();
-    let member = Member {
-        seen: sender,
-        answers: Arc::new(Mutex::new(answers.into())),
+async fn member(responses: Vec<Option<Status>>, tasks: Vec<v1::ClaimedTask>) -> MockHandle {
+    let (sender, received) = mpsc::unbounded_channel();
+    let member = MockMember {
+        received: sender,
+        responses: Arc::new(Mutex::new(responses.into())),
         tasks: Arc::new(Mutex::new(tasks)),
-        known: Arc::default(),
+        incarnations: Arc::default(),
     };
-    let (known, tasks) = (member.known.clone(), member.tasks.clone());
+    let (incarnations, tasks) = (member.incarnations.clone(), member.tasks.clone());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let incoming = tokio_stream::wrappers::TcpListenerStream::new(listener);
@@ -212,11 +219,11 @@ async fn member(answers: Vec<Option<Status>>, tasks: Vec<v1::ClaimedTask>) -> Ru
         .add_service(RecordsServer::new(member.clone()))
         .add_service(TasksServer::new(member));
     tokio::spawn(server.serve_with_incoming(incoming));
-    Running {
+    MockHandle {
         address,
         tasks,
-        known,
-        seen,
+        incarnations,
+        received,
     }
 }
 
@@ -244,13 +251,13 @@ fn create() -> v1::CreateRequest {
 const CLOSED: &str = "127.0.0.1:1";
 
 #[tokio::test]
-async fn a_create_is_sent_again_under_the_same_id_until_a_member_takes_it() {
-    let refusals = vec![
-        Some(refusal(Code::Unavailable, "NO_LEADER")),
-        Some(refusal(Code::DeadlineExceeded, "OUTCOME_UNKNOWN")),
+async fn a_create_is_retried_with_the_same_id() {
+    let rejections = vec![
+        Some(rejection(Code::Unavailable, "NO_LEADER")),
+        Some(rejection(Code::DeadlineExceeded, "OUTCOME_UNKNOWN")),
         Some(Status::unknown("the connection was lost")),
     ];
-    let mut member = member(refusals, Vec::new()).await;
+    let mut member = member(rejections, Vec::new()).await;
     let created = client(&[CLOSED, &member.address])
         .create(create())
         .await
@@ -258,45 +265,45 @@ async fn a_create_is_sent_again_under_the_same_id_until_a_member_takes_it() {
     assert!(!created.id.is_empty());
     for _ in 0..4 {
         assert_eq!(
-            member.seen.recv().await,
-            Some(Seen::Create(created.id.clone()))
+            member.received.recv().await,
+            Some(Received::Create(created.id.clone()))
         );
     }
 }
 
 #[tokio::test]
-async fn a_client_says_which_incarnation_it_has_heard_of_and_leaves_a_member_of_an_earlier_one() {
+async fn the_client_sends_its_incarnation_and_fails_over_from_a_stale_member() {
     let new = member(vec![None, Some(Status::unavailable("away"))], Vec::new()).await;
-    let refusal = refusal(Code::FailedPrecondition, "WRONG_INCARNATION");
-    let old = member(vec![Some(refusal)], Vec::new()).await;
+    let rejection = rejection(Code::FailedPrecondition, "WRONG_INCARNATION");
+    let old = member(vec![Some(rejection)], Vec::new()).await;
     let client = client(&[&new.address, &old.address]);
     client.create(create()).await.unwrap();
     client.create(create()).await.unwrap();
-    let told = |member: &Running| member.known.lock().unwrap().clone();
+    let sent = |member: &MockHandle| member.incarnations.lock().unwrap().clone();
     let latest = Some(INCARNATION);
-    assert_eq!(told(&new), [None, latest, latest]);
-    assert_eq!(told(&old), [latest]);
+    assert_eq!(sent(&new), [None, latest, latest]);
+    assert_eq!(sent(&old), [latest]);
 
     let kept = client.incarnation();
     let restarted = self::client(&[&new.address]).with_incarnation(kept);
     restarted.create(create()).await.unwrap();
-    assert_eq!(told(&new), [None, latest, latest, latest]);
+    assert_eq!(sent(&new), [None, latest, latest, latest]);
 }
 
 #[tokio::test]
-async fn a_write_is_sent_again_under_the_same_id_with_the_wait_that_is_left() {
-    let doubt = refusal(Code::DeadlineExceeded, "OUTCOME_UNKNOWN");
-    let mut running = member(vec![Some(doubt)], Vec::new()).await;
+async fn a_transaction_is_retried_with_the_same_id_and_the_remaining_wait() {
+    let unknown = rejection(Code::DeadlineExceeded, "OUTCOME_UNKNOWN");
+    let mut running = member(vec![Some(unknown)], Vec::new()).await;
     let client = client(&[&running.address]);
     let write = v1::WriteRequest {
         wait_ms: 10_000,
         ..Default::default()
     };
     assert!(client.write(write).await.unwrap().done);
-    let (Some(Seen::Write(first)), Some(Seen::Write(again))) =
-        (running.seen.recv().await, running.seen.recv().await)
+    let (Some(Received::Write(first)), Some(Received::Write(again))) =
+        (running.received.recv().await, running.received.recv().await)
     else {
-        panic!("it was not sent twice");
+        panic!("the transaction was not retried");
     };
     assert!(!first.request_id.is_empty());
     assert_eq!(first.request_id, again.request_id);
@@ -310,24 +317,24 @@ fn full(reason: &str) -> Status {
 }
 
 #[tokio::test]
-async fn too_much_work_in_flight_is_waited_out_and_a_full_disk_is_not() {
-    let refusals = vec![Some(full("QUOTA")), None, Some(full("DISK_HIGH_WATER"))];
-    let mut member = member(refusals, Vec::new()).await;
+async fn overload_is_retried_but_a_full_disk_is_not() {
+    let rejections = vec![Some(full("QUOTA")), None, Some(full("DISK_HIGH_WATER"))];
+    let mut member = member(rejections, Vec::new()).await;
     let client = client(&[&member.address]);
     client.create(create()).await.unwrap();
     let error = client.create(create()).await.unwrap_err();
     assert_eq!(error.reason(), "DISK_HIGH_WATER");
     for _ in 0..3 {
-        member.seen.recv().await.unwrap();
+        member.received.recv().await.unwrap();
     }
-    assert!(member.seen.try_recv().is_err());
+    assert!(member.received.try_recv().is_err());
 }
 
-/// If the client said that nothing was done, the caller would create the task again under another id.
+/// Otherwise the caller would create the task again under a new id.
 #[tokio::test]
-async fn what_may_have_been_done_is_not_said_to_be_undone() {
+async fn an_unknown_outcome_is_not_masked_by_a_later_error() {
     let lost = || Some(Status::unknown("the connection was lost"));
-    let no_leader = vec![Some(refusal(Code::Unavailable, "NO_LEADER")); 100];
+    let no_leader = vec![Some(rejection(Code::Unavailable, "NO_LEADER")); 100];
     let full = vec![Some(full("DISK_HIGH_WATER"))];
     for later in [no_leader, full] {
         let member = member([vec![lost()], later.clone()].concat(), Vec::new()).await;
@@ -344,29 +351,29 @@ async fn what_may_have_been_done_is_not_said_to_be_undone() {
 /// The listener acts like a Service: clients stay connected to a member that was fenced after they had
 /// connected.
 #[tokio::test]
-async fn connections_to_a_member_that_does_not_serve_are_given_up_for_others() {
-    let fenced = vec![Some(refusal(Code::Unavailable, "NOT_READY")); 10_000];
+async fn the_client_reconnects_to_get_away_from_an_unready_member() {
+    let fenced = vec![Some(rejection(Code::Unavailable, "NOT_READY")); 10_000];
     let (fenced, serving) = (member(fenced, vec![]).await, member(vec![], vec![]).await);
     let service = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = service.local_addr().unwrap().to_string();
     let first = fenced.address.clone();
     tokio::spawn(async move {
         for number in 0.. {
-            let (mut near, _) = service.accept().await.unwrap();
+            let (mut inbound, _) = service.accept().await.unwrap();
             let to = if number < 3 { &first } else { &serving.address };
-            let mut far = TcpStream::connect(to).await.unwrap();
-            tokio::spawn(async move { copy_bidirectional(&mut near, &mut far).await });
+            let mut outbound = TcpStream::connect(to).await.unwrap();
+            tokio::spawn(async move { copy_bidirectional(&mut inbound, &mut outbound).await });
         }
     });
     let client = client(&[&address]);
     client.create(create()).await.unwrap();
-    assert!(!fenced.known.lock().unwrap().is_empty());
+    assert!(!fenced.incarnations.lock().unwrap().is_empty());
 }
 
 #[tokio::test]
-async fn a_refusal_of_the_store_is_final() {
+async fn a_permanent_error_is_not_retried() {
     let mut member = member(
-        vec![Some(refusal(Code::AlreadyExists, "DUPLICATE"))],
+        vec![Some(rejection(Code::AlreadyExists, "DUPLICATE"))],
         Vec::new(),
     )
     .await;
@@ -378,12 +385,12 @@ async fn a_refusal_of_the_store_is_final() {
         (error.code, error.reason()),
         (Code::AlreadyExists, "DUPLICATE")
     );
-    member.seen.recv().await.unwrap();
-    assert!(member.seen.try_recv().is_err());
+    member.received.recv().await.unwrap();
+    assert!(member.received.try_recv().is_err());
 }
 
 #[tokio::test]
-async fn nobody_there_is_an_error_at_the_deadline() {
+async fn an_unreachable_store_fails_at_the_deadline() {
     let client = client(&[CLOSED]).with_deadline(Duration::from_millis(100));
     let error = client.create(create()).await.unwrap_err();
     assert!(error.message.contains("unreachable"), "{error}");
@@ -416,7 +423,7 @@ fn worker(client: TaskStoreClient) -> Worker {
 }
 
 #[tokio::test]
-async fn a_worker_settles_by_what_its_handler_says() {
+async fn a_worker_settles_with_the_result_of_its_handler() {
     let tasks = vec![
         claimed("good", 60_000),
         claimed("bad", 60_000),
@@ -439,15 +446,15 @@ async fn a_worker_settles_by_what_its_handler_says() {
         };
         worker.run(handler, async { drop(stopped.await) }).await;
     });
-    let Some(Seen::Claim(claim)) = member.seen.recv().await else {
+    let Some(Received::Claim(claim)) = member.received.recv().await else {
         panic!()
     };
     assert_eq!((claim.tasks_max, claim.worker.as_str()), (8, "w"));
     let (mut completed, mut failed) = (Vec::new(), Vec::new());
     for _ in 0..3 {
-        match member.seen.recv().await.unwrap() {
-            Seen::Complete(request) => completed.push(request),
-            Seen::Fail(request) => {
+        match member.received.recv().await.unwrap() {
+            Received::Complete(request) => completed.push(request),
+            Received::Fail(request) => {
                 failed.push((request.lease.unwrap().id, request.error, request.discard))
             }
             other => panic!("{other:?}"),
@@ -466,28 +473,34 @@ async fn a_worker_settles_by_what_its_handler_says() {
 }
 
 #[tokio::test]
-async fn what_is_done_is_settled_however_long_nobody_leads() {
-    let no_leader = vec![Some(refusal(Code::Unavailable, "NO_LEADER")); 20];
-    let answers = [vec![None], no_leader].concat();
-    let mut member = member(answers, vec![claimed("good", 60_000)]).await;
+async fn a_worker_retries_a_settle_past_the_deadline_while_there_is_no_leader() {
+    let no_leader = vec![Some(rejection(Code::Unavailable, "NO_LEADER")); 20];
+    let responses = [vec![None], no_leader].concat();
+    let mut member = member(responses, vec![claimed("good", 60_000)]).await;
     let client = client(&[&member.address]).with_deadline(Duration::from_millis(30));
     let running = tokio::spawn(async move {
         let handler = |task: v1::Task| async move { Ok(task.payload) };
         worker(client).run(handler, std::future::pending()).await;
     });
-    assert!(matches!(member.seen.recv().await, Some(Seen::Claim(_))));
+    assert!(matches!(
+        member.received.recv().await,
+        Some(Received::Claim(_))
+    ));
     for _ in 0..21 {
-        assert!(matches!(member.seen.recv().await, Some(Seen::Complete(_))));
+        assert!(matches!(
+            member.received.recv().await,
+            Some(Received::Complete(_))
+        ));
     }
     running.abort();
 }
 
 #[tokio::test]
 async fn a_worker_claims_the_next_task_before_the_last_one_is_settled() {
-    let refusals = 20;
-    let no_leader = vec![Some(refusal(Code::Unavailable, "NO_LEADER")); refusals];
-    let answers = [vec![None], no_leader].concat();
-    let mut member = member(answers, vec![claimed("first", 60_000)]).await;
+    let rejections = 20;
+    let no_leader = vec![Some(rejection(Code::Unavailable, "NO_LEADER")); rejections];
+    let responses = [vec![None], no_leader].concat();
+    let mut member = member(responses, vec![claimed("first", 60_000)]).await;
     let client = client(&[&member.address]).with_deadline(Duration::from_millis(30));
     let tasks = member.tasks.clone();
     let running = tokio::spawn(async move {
@@ -501,20 +514,23 @@ async fn a_worker_claims_the_next_task_before_the_last_one_is_settled() {
         };
         worker.run(handler, std::future::pending()).await;
     });
-    assert!(matches!(member.seen.recv().await, Some(Seen::Claim(_))));
+    assert!(matches!(
+        member.received.recv().await,
+        Some(Received::Claim(_))
+    ));
     let mut completes = 0;
-    while let Some(Seen::Complete(_)) = member.seen.recv().await {
+    while let Some(Received::Complete(_)) = member.received.recv().await {
         completes += 1;
     }
-    assert!(completes <= refusals, "the claim has waited");
+    assert!(completes <= rejections, "the claim waited for the settle");
     running.abort();
 }
 
 #[tokio::test]
-async fn an_extend_that_fails_is_tried_again_while_the_lease_lasts() {
-    let no_leader = vec![Some(refusal(Code::Unavailable, "NO_LEADER")); 8];
-    let answers = [vec![None], no_leader].concat();
-    let mut member = member(answers, vec![claimed("slow", 4_500)]).await;
+async fn a_failed_extend_is_retried_while_the_lease_lasts() {
+    let no_leader = vec![Some(rejection(Code::Unavailable, "NO_LEADER")); 8];
+    let responses = [vec![None], no_leader].concat();
+    let mut member = member(responses, vec![claimed("slow", 4_500)]).await;
     let client = client(&[&member.address]).with_deadline(Duration::from_millis(50));
     let running = tokio::spawn(async move {
         let handler = |task: v1::Task| async move {
@@ -523,41 +539,47 @@ async fn an_extend_that_fails_is_tried_again_while_the_lease_lasts() {
         };
         worker(client).run(handler, std::future::pending()).await;
     });
-    assert!(matches!(member.seen.recv().await, Some(Seen::Claim(_))));
+    assert!(matches!(
+        member.received.recv().await,
+        Some(Received::Claim(_))
+    ));
     let settled = loop {
-        match member.seen.recv().await {
-            Some(Seen::Extend) => {}
+        match member.received.recv().await {
+            Some(Received::Extend) => {}
             settled => break settled,
         }
     };
-    assert!(matches!(settled, Some(Seen::Complete(_))), "{settled:?}");
+    assert!(
+        matches!(settled, Some(Received::Complete(_))),
+        "{settled:?}"
+    );
     running.abort();
 }
 
 /// Sends a message when it is dropped.
-struct Dropped(mpsc::UnboundedSender<()>);
+struct DropSignal(mpsc::UnboundedSender<()>);
 
-impl Drop for Dropped {
+impl Drop for DropSignal {
     fn drop(&mut self) {
         let _ = self.0.send(());
     }
 }
 
 #[tokio::test]
-async fn a_worker_extends_while_it_works_and_drops_a_run_whose_lease_is_lost() {
+async fn a_worker_renews_the_lease_and_cancels_the_handler_when_it_is_lost() {
     // The claim and two extends succeed; the third extend comes too late.
-    let answers = vec![
+    let responses = vec![
         None,
         None,
         None,
-        Some(refusal(Code::FailedPrecondition, "LEASE_LOST")),
+        Some(rejection(Code::FailedPrecondition, "LEASE_LOST")),
     ];
-    let mut member = member(answers, vec![claimed("slow", 300)]).await;
+    let mut member = member(responses, vec![claimed("slow", 300)]).await;
     let (sender, mut dropped) = mpsc::unbounded_channel();
     let worker = worker(client(&[&member.address]));
     let running = tokio::spawn(async move {
         let handler = move |_| {
-            let guard = Dropped(sender.clone());
+            let guard = DropSignal(sender.clone());
             async move {
                 std::future::pending::<()>().await;
                 drop(guard);
@@ -566,16 +588,19 @@ async fn a_worker_extends_while_it_works_and_drops_a_run_whose_lease_is_lost() {
         };
         worker.run(handler, std::future::pending()).await;
     });
-    assert!(matches!(member.seen.recv().await, Some(Seen::Claim(_))));
+    assert!(matches!(
+        member.received.recv().await,
+        Some(Received::Claim(_))
+    ));
     for _ in 0..3 {
-        assert_eq!(member.seen.recv().await, Some(Seen::Extend));
+        assert_eq!(member.received.recv().await, Some(Received::Extend));
     }
     dropped.recv().await.unwrap();
     running.abort();
 }
 
 #[tokio::test]
-async fn a_task_that_was_waited_for_longer_than_its_lease_is_worked_on() {
+async fn a_task_runs_even_if_the_long_poll_outlasted_its_lease() {
     let lease_ms = LEASE.as_millis() as u64;
     let mut member = member(Vec::new(), vec![claimed(LATE, lease_ms)]).await;
     let worker = worker(client(&[&member.address]));
@@ -586,12 +611,15 @@ async fn a_task_that_was_waited_for_longer_than_its_lease_is_worked_on() {
         };
         worker.run(handler, std::future::pending()).await;
     });
-    assert!(matches!(member.seen.recv().await, Some(Seen::Claim(_))));
-    assert_eq!(member.seen.recv().await, Some(Seen::Extend));
-    while let Some(seen) = member.seen.recv().await {
-        match seen {
-            Seen::Extend => {}
-            Seen::Complete(_) => break,
+    assert!(matches!(
+        member.received.recv().await,
+        Some(Received::Claim(_))
+    ));
+    assert_eq!(member.received.recv().await, Some(Received::Extend));
+    while let Some(received) = member.received.recv().await {
+        match received {
+            Received::Extend => {}
+            Received::Complete(_) => break,
             other => panic!("{other:?}"),
         }
     }
@@ -599,8 +627,8 @@ async fn a_task_that_was_waited_for_longer_than_its_lease_is_worked_on() {
 }
 
 #[tokio::test]
-async fn a_result_that_is_refused_fails_the_task_with_the_reason_and_a_long_error_is_cut() {
-    let too_large = Some(refusal(Code::InvalidArgument, "TOO_LARGE"));
+async fn a_rejected_result_fails_the_attempt_and_a_long_error_is_truncated() {
+    let too_large = Some(rejection(Code::InvalidArgument, "TOO_LARGE"));
     let tasks = vec![claimed("large", 60_000)];
     let mut member = member(vec![None, too_large], tasks).await;
     let first = worker(client(&[&member.address]));
@@ -608,12 +636,18 @@ async fn a_result_that_is_refused_fails_the_task_with_the_reason_and_a_long_erro
         let handler = |task: v1::Task| async move { Ok(task.payload) };
         first.run(handler, std::future::pending()).await;
     });
-    assert!(matches!(member.seen.recv().await, Some(Seen::Claim(_))));
-    assert!(matches!(member.seen.recv().await, Some(Seen::Complete(_))));
-    let Some(Seen::Fail(failed)) = member.seen.recv().await else {
-        panic!("it is not failed");
+    assert!(matches!(
+        member.received.recv().await,
+        Some(Received::Claim(_))
+    ));
+    assert!(matches!(
+        member.received.recv().await,
+        Some(Received::Complete(_))
+    ));
+    let Some(Received::Fail(failed)) = member.received.recv().await else {
+        panic!("expected a fail request");
     };
-    assert!(failed.error.contains("refused"), "{}", failed.error);
+    assert!(failed.error.contains("rejected"), "{}", failed.error);
     running.abort();
 
     *member.tasks.lock().unwrap() = vec![claimed("wordy", 60_000)];
@@ -624,9 +658,9 @@ async fn a_result_that_is_refused_fails_the_task_with_the_reason_and_a_long_erro
         second.run(handler, std::future::pending()).await;
     });
     loop {
-        match member.seen.recv().await {
-            Some(Seen::Fail(failed)) => break assert_eq!(failed.error.len(), 4_096),
-            Some(Seen::Claim(_)) => {}
+        match member.received.recv().await {
+            Some(Received::Fail(failed)) => break assert_eq!(failed.error.len(), 4_096),
+            Some(Received::Claim(_)) => {}
             other => panic!("{other:?}"),
         }
     }

@@ -1,4 +1,4 @@
-//! Tests which scheme and host requests name, by which a gateway finds the store.
+//! Tests the scheme and authority of requests, which a gateway uses for routing.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -18,21 +18,21 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_rustls::TlsAcceptor;
 
-type Named = (Option<Scheme>, Option<Authority>);
+type Origin = (Option<Scheme>, Option<Authority>);
 
-/// A gateway that knows no store: it answers 404, and reports what each request has named.
+/// A gateway without routes: it responds with 404 and reports each request's origin.
 struct Gateway {
     port: u16,
-    named: mpsc::UnboundedReceiver<Named>,
+    origins: mpsc::UnboundedReceiver<Origin>,
 }
 
-async fn answer<S>(stream: S, report: mpsc::UnboundedSender<Named>)
+async fn serve<S>(stream: S, report: mpsc::UnboundedSender<Origin>)
 where
     S: AsyncRead + AsyncWrite + Unpin + 'static,
 {
     let service = service_fn(move |request: Request<Incoming>| {
-        let place = request.uri().clone().into_parts();
-        let _ = report.send((place.scheme, place.authority));
+        let uri = request.uri().clone().into_parts();
+        let _ = report.send((uri.scheme, uri.authority));
         let mut response = Response::new(String::new());
         *response.status_mut() = StatusCode::NOT_FOUND;
         async { Ok::<_, Infallible>(response) }
@@ -46,22 +46,22 @@ where
 async fn gateway(tls: Option<TlsAcceptor>) -> Gateway {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
-    let (report, named) = mpsc::unbounded_channel();
+    let (report, origins) = mpsc::unbounded_channel();
     tokio::spawn(async move {
         while let Ok((socket, _)) = listener.accept().await {
             let (tls, report) = (tls.clone(), report.clone());
             tokio::spawn(async move {
                 match tls {
-                    None => answer(socket, report).await,
-                    Some(tls) => answer(tls.accept(socket).await.unwrap(), report).await,
+                    None => serve(socket, report).await,
+                    Some(tls) => serve(tls.accept(socket).await.unwrap(), report).await,
                 }
             });
         }
     });
-    Gateway { port, named }
+    Gateway { port, origins }
 }
 
-/// Makes a call, which opens a stream first, and then goes alone. Returns what both requests have named.
+/// Makes a call, which tries the stream and then falls back to unary. Returns the origins of both requests.
 async fn call(mut gateway: Gateway, trust: Trust) -> [String; 2] {
     let endpoints = Endpoints {
         addresses: vec![format!("127.0.0.1:{}", gateway.port)],
@@ -74,25 +74,26 @@ async fn call(mut gateway: Gateway, trust: Trust) -> [String; 2] {
         .await
         .unwrap_err();
     let mut next = async || {
-        let (scheme, authority) = gateway.named.recv().await.unwrap();
-        let named = format!("{}://{}", scheme.unwrap(), authority.unwrap());
-        named.replace(&gateway.port.to_string(), "PORT")
+        let (scheme, authority) = gateway.origins.recv().await.unwrap();
+        let origin = format!("{}://{}", scheme.unwrap(), authority.unwrap());
+        origin.replace(&gateway.port.to_string(), "PORT")
     };
     [next().await, next().await]
 }
 
 #[tokio::test]
-async fn requests_name_the_host_of_the_store() {
+async fn the_authority_is_the_address() {
     let gateway = gateway(None).await;
-    let named = call(gateway, Trust::Plain).await;
-    assert_eq!(named, ["http://127.0.0.1:PORT"; 2]);
+    let origins = call(gateway, Trust::Plain).await;
+    assert_eq!(origins, ["http://127.0.0.1:PORT"; 2]);
 }
 
 #[tokio::test]
-async fn over_tls_requests_name_the_host_of_the_certificate() {
-    let own = rcgen::generate_simple_self_signed(vec!["store.test".to_owned()]).unwrap();
-    let key = PrivateKeyDer::from_pem_slice(own.signing_key.serialize_pem().as_bytes()).unwrap();
-    let certificate = CertificateDer::from_pem_slice(own.cert.pem().as_bytes()).unwrap();
+async fn with_tls_the_authority_is_the_server_name() {
+    let self_signed = rcgen::generate_simple_self_signed(vec!["store.test".to_owned()]).unwrap();
+    let key =
+        PrivateKeyDer::from_pem_slice(self_signed.signing_key.serialize_pem().as_bytes()).unwrap();
+    let certificate = CertificateDer::from_pem_slice(self_signed.cert.pem().as_bytes()).unwrap();
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
@@ -103,7 +104,7 @@ async fn over_tls_requests_name_the_host_of_the_certificate() {
     config.alpn_protocols = vec![b"h2".to_vec()];
     let gateway = gateway(Some(TlsAcceptor::from(Arc::new(config)))).await;
     let trust = Trust::Tls {
-        ca: Pem::Text(own.cert.pem()),
+        ca: Pem::Text(self_signed.cert.pem()),
         server_name: Some("store.test".to_owned()),
         identity: None,
     };

@@ -1,4 +1,4 @@
-//! Tests the client against members that serve streams, and fail in many ways.
+//! Tests multiplexing, leader hints and failover against mock members that serve the `Calls` stream.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,46 +16,46 @@ use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
 use tonic::{Code, Request, Response, Status, Streaming};
 use tonic_types::{ErrorDetails, StatusExt};
 
-/// The host of the leader, for members that name it.
+/// The host in leader hints.
 const LEADER: &str = "127.0.0.2";
 
-/// What a member does with the calls of one stream.
+/// How a mock member handles the calls on a stream.
 #[derive(Clone, Copy)]
-enum Manner {
-    /// Waits for this number of calls, and then answers the last one first.
-    Answers(usize),
-    /// Answers each call, and names another member as the leader.
+enum Behaviour {
+    /// Waits for this many calls, and responds in reverse order.
+    Responds(usize),
+    /// Responds to each call with a leader hint.
     Follows,
-    Refuses,
-    /// Takes one call, and ends the stream.
-    Leaves,
-    /// Takes one call, and loses the stream.
+    Rejects,
+    /// Receives one call, and ends the stream gracefully.
+    ShutsDown,
+    /// Receives one call, and fails the stream.
     Fails,
-    Waits,
+    Hangs,
 }
 
-struct Member {
+struct MockMember {
     store: &'static str,
-    manner: Manner,
+    behaviour: Behaviour,
     streams: Arc<AtomicUsize>,
-    seen: mpsc::UnboundedSender<CallRequest>,
+    received: mpsc::UnboundedSender<CallRequest>,
 }
 
-type Answers = mpsc::Sender<Result<CallAnswer, Status>>;
+type Responses = mpsc::Sender<Result<CallAnswer, Status>>;
 
-async fn converse(
-    manner: Manner,
+async fn serve(
+    behaviour: Behaviour,
     mut calls: Streaming<CallRequest>,
-    answers: Answers,
-    seen: mpsc::UnboundedSender<CallRequest>,
+    responses: Responses,
+    received: mpsc::UnboundedSender<CallRequest>,
 ) {
     let mut waiting = Vec::new();
     while let Ok(Some(call)) = calls.message().await {
-        let _ = seen.send(call.clone());
+        let _ = received.send(call.clone());
         waiting.push(call);
-        match manner {
-            Manner::Answers(together) if waiting.len() < together => {}
-            Manner::Answers(_) | Manner::Follows => {
+        match behaviour {
+            Behaviour::Responds(batch) if waiting.len() < batch => {}
+            Behaviour::Responds(_) | Behaviour::Follows => {
                 for call in waiting.drain(..).rev() {
                     let request = v1::CreateRequest::decode(call.request).unwrap();
                     let answer = v1::CreateResponse {
@@ -65,38 +65,38 @@ async fn converse(
                     let answer = CallAnswer {
                         number: call.number,
                         answer: answer.encode_to_vec().into(),
-                        leader: match manner {
-                            Manner::Follows => LEADER.into(),
+                        leader: match behaviour {
+                            Behaviour::Follows => LEADER.into(),
                             _ => String::new(),
                         },
                         ..Default::default()
                     };
-                    answers.send(Ok(answer)).await.unwrap();
+                    responses.send(Ok(answer)).await.unwrap();
                 }
             }
-            Manner::Refuses => {
+            Behaviour::Rejects => {
                 let details =
                     ErrorDetails::with_error_info("NO_LEADER", "taskstore.dev", HashMap::new());
-                let refused = Status::with_error_details(Code::Unavailable, "none", details);
+                let rejection = Status::with_error_details(Code::Unavailable, "none", details);
                 let answer = CallAnswer {
                     number: waiting.remove(0).number,
-                    error: refused.details().to_vec().into(),
+                    error: rejection.details().to_vec().into(),
                     ..Default::default()
                 };
-                answers.send(Ok(answer)).await.unwrap();
+                responses.send(Ok(answer)).await.unwrap();
             }
-            Manner::Leaves => return,
-            Manner::Fails => {
-                answers.send(Err(Status::unknown("lost"))).await.unwrap();
+            Behaviour::ShutsDown => return,
+            Behaviour::Fails => {
+                responses.send(Err(Status::unknown("lost"))).await.unwrap();
                 return;
             }
-            Manner::Waits => {}
+            Behaviour::Hangs => {}
         }
     }
 }
 
 #[tonic::async_trait]
-impl Calls for Member {
+impl Calls for MockMember {
     type MakeStream = ReceiverStream<Result<CallAnswer, Status>>;
 
     async fn make(
@@ -104,12 +104,12 @@ impl Calls for Member {
         request: Request<Streaming<CallRequest>>,
     ) -> Result<Response<Self::MakeStream>, Status> {
         self.streams.fetch_add(1, Ordering::Relaxed);
-        let (answers, ready) = mpsc::channel(8);
-        tokio::spawn(converse(
-            self.manner,
+        let (responses, ready) = mpsc::channel(8);
+        tokio::spawn(serve(
+            self.behaviour,
             request.into_inner(),
-            answers,
-            self.seen.clone(),
+            responses,
+            self.received.clone(),
         ));
         let mut response = Response::new(ReceiverStream::new(ready));
         let store = self.store.parse().unwrap();
@@ -118,37 +118,37 @@ impl Calls for Member {
     }
 }
 
-struct Running {
+struct MockHandle {
     address: String,
     streams: Arc<AtomicUsize>,
-    seen: mpsc::UnboundedReceiver<CallRequest>,
+    received: mpsc::UnboundedReceiver<CallRequest>,
 }
 
-async fn member(manner: Manner) -> Running {
-    member_of("here", "127.0.0.1:0", manner).await
+async fn member(behaviour: Behaviour) -> MockHandle {
+    member_of("here", "127.0.0.1:0", behaviour).await
 }
 
-async fn member_of(store: &'static str, address: &str, manner: Manner) -> Running {
-    let (sender, seen) = mpsc::unbounded_channel();
+async fn member_of(store: &'static str, address: &str, behaviour: Behaviour) -> MockHandle {
+    let (sender, received) = mpsc::unbounded_channel();
     let streams = Arc::new(AtomicUsize::new(0));
-    let member = Member {
+    let member = MockMember {
         store,
-        manner,
+        behaviour,
         streams: streams.clone(),
-        seen: sender,
+        received: sender,
     };
     let listener = TcpListener::bind(address).await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let server = tonic::transport::Server::builder().add_service(CallsServer::new(member));
     tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
-    Running {
+    MockHandle {
         address,
         streams,
-        seen,
+        received,
     }
 }
 
-fn client(members: &[&Running]) -> TaskStoreClient {
+fn client(members: &[&MockHandle]) -> TaskStoreClient {
     let addresses = members.iter().map(|member| member.address.clone());
     let endpoints = Endpoints {
         addresses: addresses.collect(),
@@ -169,9 +169,9 @@ fn create(id: &str) -> v1::CreateRequest {
 }
 
 #[tokio::test]
-async fn tasks_of_a_program_share_a_stream_and_each_gets_its_own_answer() {
+async fn concurrent_calls_share_a_stream_and_get_their_own_responses() {
     const TASKS: usize = 50;
-    let member = member(Manner::Answers(TASKS)).await;
+    let member = member(Behaviour::Responds(TASKS)).await;
     let client = client(&[&member]);
     for _ in 0..3 {
         let calls = (0..TASKS).map(|number| {
@@ -187,41 +187,44 @@ async fn tasks_of_a_program_share_a_stream_and_each_gets_its_own_answer() {
 }
 
 #[tokio::test]
-async fn a_call_that_a_member_leaves_behind_is_made_by_another() {
-    for manner in [Manner::Leaves, Manner::Fails, Manner::Refuses] {
-        let (mut leaving, mut staying) = (member(manner).await, member(Manner::Answers(1)).await);
+async fn an_unfinished_call_fails_over_to_another_member() {
+    for behaviour in [Behaviour::ShutsDown, Behaviour::Fails, Behaviour::Rejects] {
+        let (mut leaving, mut staying) = (
+            member(behaviour).await,
+            member(Behaviour::Responds(1)).await,
+        );
         let client = client(&[&leaving, &staying]);
         assert_eq!(client.create(create("a")).await.unwrap().id, "a");
-        let (first, second) = (leaving.seen.recv().await, staying.seen.recv().await);
+        let (first, second) = (leaving.received.recv().await, staying.received.recv().await);
         assert_eq!(first.unwrap().request, second.unwrap().request);
     }
 }
 
 #[tokio::test]
 async fn calls_go_straight_to_the_leader_until_it_is_gone() {
-    let mut follower = member(Manner::Follows).await;
+    let mut follower = member(Behaviour::Follows).await;
     let address = follower.address.replace("127.0.0.1", LEADER);
-    let mut leader = member_of("here", &address, Manner::Leaves).await;
+    let mut leader = member_of("here", &address, Behaviour::ShutsDown).await;
     let client = client(&[&follower]);
-    // The client connects to the leader beside its calls.
-    let straight = loop {
+    // The client dials the leader in the background.
+    let direct = loop {
         client.create(create("a")).await.unwrap();
-        match leader.seen.try_recv() {
+        match leader.received.try_recv() {
             Ok(call) => break call,
-            Err(_) => while follower.seen.try_recv().is_ok() {},
+            Err(_) => while follower.received.try_recv().is_ok() {},
         }
     };
-    let again = follower.seen.recv().await.unwrap();
-    assert_eq!(again.request, straight.request);
+    let again = follower.received.recv().await.unwrap();
+    assert_eq!(again.request, direct.request);
     client.create(create("b")).await.unwrap();
-    assert!(follower.seen.recv().await.is_some());
+    assert!(follower.received.recv().await.is_some());
 }
 
 #[tokio::test]
 async fn a_leader_of_another_store_gets_no_calls() {
-    let follower = member(Manner::Follows).await;
+    let follower = member(Behaviour::Follows).await;
     let address = follower.address.replace("127.0.0.1", LEADER);
-    let mut other = member_of("elsewhere", &address, Manner::Answers(1)).await;
+    let mut other = member_of("elsewhere", &address, Behaviour::Responds(1)).await;
     let client = client(&[&follower]);
     while other.streams.load(Ordering::Relaxed) == 0 {
         client.create(create("a")).await.unwrap();
@@ -229,37 +232,37 @@ async fn a_leader_of_another_store_gets_no_calls() {
     for _ in 0..100 {
         client.create(create("a")).await.unwrap();
     }
-    assert!(other.seen.try_recv().is_err());
+    assert!(other.received.try_recv().is_err());
 }
 
 #[tokio::test]
-async fn only_a_lost_stream_leaves_in_doubt_what_was_done() {
-    let refuses = member(Manner::Refuses).await;
-    for (manner, is_in_doubt) in [(Manner::Leaves, false), (Manner::Fails, true)] {
-        let member = member(manner).await;
-        let client = client(&[&member, &refuses]).with_deadline(Duration::from_millis(300));
+async fn only_a_failed_stream_makes_the_outcome_unknown() {
+    let rejects = member(Behaviour::Rejects).await;
+    for (behaviour, is_unknown) in [(Behaviour::ShutsDown, false), (Behaviour::Fails, true)] {
+        let member = member(behaviour).await;
+        let client = client(&[&member, &rejects]).with_deadline(Duration::from_millis(300));
         let error = client.create(create("a")).await.unwrap_err();
-        assert_eq!(error.reason() == "OUTCOME_UNKNOWN", is_in_doubt, "{error}");
+        assert_eq!(error.reason() == "OUTCOME_UNKNOWN", is_unknown, "{error}");
     }
 }
 
 #[tokio::test]
-async fn a_member_learns_that_nobody_waits_for_an_answer() {
-    let mut member = member(Manner::Waits).await;
+async fn dropping_a_call_cancels_it_on_the_member() {
+    let mut member = member(Behaviour::Hangs).await;
     let client = client(&[&member]);
     let caller = client.clone();
     let call = tokio::spawn(async move { caller.create(create("a")).await });
-    let begun = member.seen.recv().await.unwrap();
-    assert_eq!(begun.method, "/taskstore.v1.Tasks/Create");
+    let started = member.received.recv().await.unwrap();
+    assert_eq!(started.method, "/taskstore.v1.Tasks/Create");
     assert!(
-        (1..=5_000).contains(&begun.timeout_ms),
+        (1..=5_000).contains(&started.timeout_ms),
         "{}",
-        begun.timeout_ms
+        started.timeout_ms
     );
     call.abort();
-    let given_up = member.seen.recv().await.unwrap();
+    let cancellation = member.received.recv().await.unwrap();
     assert_eq!(
-        (given_up.number, given_up.method.as_str()),
-        (begun.number, "")
+        (cancellation.number, cancellation.method.as_str()),
+        (started.number, "")
     );
 }

@@ -1,5 +1,4 @@
-//! Alias with history: a name for something that changes, and what it meant before. A cursor, or a version of
-//! settings, works in the same way.
+//! Compare-and-swap: an alias that keeps a history of its targets. Cursors and versioned settings work the same way.
 
 use serde::{Deserialize, Serialize};
 use taskstore_api::{CallError, Records};
@@ -9,11 +8,11 @@ const HISTORY_MAX: usize = 10;
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Alias {
     target: String,
-    /// Earlier targets, the newest first.
+    /// Previous targets, newest first.
     history: Vec<String>,
 }
 
-/// Points the alias to another target. No flip is lost when several processes do this at the same moment.
+/// Points the alias at a new target. Concurrent updates are never lost.
 async fn flip(records: &Records, alias: &str, target: &str) -> Result<(), CallError> {
     let flipped = records.update(alias, |before: Option<Alias>| {
         let earlier = before.into_iter().flat_map(|alias| {
@@ -28,7 +27,7 @@ async fn flip(records: &Records, alias: &str, target: &str) -> Result<(), CallEr
     flipped.await.map(drop)
 }
 
-pub async fn show(records: Records) -> Result<(), CallError> {
+pub async fn demo(records: Records) -> Result<(), CallError> {
     let targets: Vec<String> = (0..5).map(|number| format!("products-v{number}")).collect();
     let flips = targets.iter().map(|to| flip(&records, "products", to));
     futures::future::try_join_all(flips).await?;

@@ -1,27 +1,27 @@
-//! Election: one process leads. When it stops or dies, another one goes on where it was.
+//! Leader election: when the leader stops or crashes, another process resumes from its checkpoint.
 
 use std::time::Duration;
 
 use taskstore_api::{CallError, Records};
 
-/// How long nobody leads after a leader has died.
+/// Failover time after the leader crashes.
 const LEASE: Duration = Duration::from_secs(10);
 
-/// Goes through the phases of some long work while this process leads. Returns the phase at which it began.
+/// Works through the phases of a long job as the leader. Returns the checkpoint that it resumed from.
 async fn lead(records: &Records, name: &str, stop_at: u32) -> Result<u32, CallError> {
     let lock = records.lock("leader", name, LEASE).await?;
-    let noted = records.get::<Option<u32>>("leader").await?;
-    let first = noted.and_then(|record| record.value).unwrap_or(0);
+    let checkpoint = records.get::<Option<u32>>("leader").await?;
+    let first = checkpoint.and_then(|record| record.value).unwrap_or(0);
     for phase in first + 1..=stop_at {
-        // The work of the phase goes here. A leader that was replaced gets LEASE_LOST.
-        let note = records.write().if_locked(&lock).put("leader", &phase);
-        note.send().await?;
+        // Do the phase's work here. A deposed leader gets LEASE_LOST.
+        let save = records.write().if_locked(&lock).put("leader", &phase);
+        save.send().await?;
     }
     lock.release().await?;
     Ok(first)
 }
 
-pub async fn show(records: Records) -> Result<(), CallError> {
+pub async fn demo(records: Records) -> Result<(), CallError> {
     let both = tokio::try_join!(lead(&records, "pod-1", 3), lead(&records, "pod-2", 3))?;
     assert!(both == (0, 3) || both == (3, 0), "{both:?}");
     Ok(())

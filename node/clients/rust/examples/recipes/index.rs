@@ -1,8 +1,8 @@
-//! Index: a second record in the same write finds the first by another name, and keeps that name unique.
+//! Unique secondary index: a second record, written in the same transaction, maps another key to the first.
 
 use taskstore_api::{CallError, Records};
 
-/// Adds a user, unless the id or the mail address is taken.
+/// Adds a user, unless the id or the email address is taken.
 async fn add_user(records: &Records, id: &str, mail: &str) -> Result<bool, CallError> {
     let (user, by_mail) = (format!("users/{id}"), format!("users-by-mail/{mail}"));
     let write = records.write().if_absent(&user).if_absent(&by_mail);
@@ -15,7 +15,7 @@ async fn id_of(records: &Records, mail: &str) -> Result<Option<String>, CallErro
     Ok(entry.map(|entry| entry.value))
 }
 
-pub async fn show(records: Records) -> Result<(), CallError> {
+pub async fn demo(records: Records) -> Result<(), CallError> {
     assert!(add_user(&records, "7", "ada@example.com").await?);
     assert!(!add_user(&records, "8", "ada@example.com").await?);
     assert_eq!(id_of(&records, "ada@example.com").await?, Some("7".into()));

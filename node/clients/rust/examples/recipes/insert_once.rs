@@ -1,4 +1,4 @@
-//! Insert once: the first request with a key counts, and later ones learn what it did.
+//! Idempotent insert: the first request with a key wins, and later ones get its result.
 
 use taskstore_api::{CallError, Records, v1};
 
@@ -17,7 +17,7 @@ async fn task_for(records: &Records, order: u64, id: &str) -> Result<String, Cal
     Ok(first.map_or_else(String::new, |first| first.value))
 }
 
-pub async fn show(records: Records) -> Result<(), CallError> {
+pub async fn demo(records: Records) -> Result<(), CallError> {
     let both = tokio::try_join!(task_for(&records, 7, "a"), task_for(&records, 7, "b"))?;
     assert_eq!(both.0, both.1);
     Ok(())

@@ -1,4 +1,4 @@
-//! Last N: a ring of N keys has the newest N entries, and nothing is ever deleted.
+//! Ring buffer: N keys hold the last N entries, so nothing has to be deleted.
 
 use std::cmp::Reverse;
 
@@ -14,14 +14,14 @@ async fn push(records: &Records, entry: &str) -> Result<(), CallError> {
         .map(drop)
 }
 
-/// Returns the entries, the newest first.
+/// Returns the entries, newest first.
 async fn newest(records: &Records) -> Result<Vec<String>, CallError> {
     let mut entries = records.list("checks/").await?;
     entries.sort_by_key(|entry| Reverse(entry.revision));
     Ok(entries.into_iter().map(|entry| entry.value).collect())
 }
 
-pub async fn show(records: Records) -> Result<(), CallError> {
+pub async fn demo(records: Records) -> Result<(), CallError> {
     for entry in ["a", "b", "c", "d", "e"] {
         push(&records, entry).await?;
     }

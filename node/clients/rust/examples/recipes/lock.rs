@@ -1,15 +1,15 @@
-//! Lock: one process at a time works on something outside the store.
+//! Distributed lock: mutual exclusion for a resource outside the store.
 
 use std::cell::Cell;
 use std::time::Duration;
 
 use taskstore_api::{CallError, Records};
 
-/// How long the lock stays with a process that has died.
+/// How long a crashed process keeps the lock.
 const LEASE: Duration = Duration::from_secs(30);
 
-/// Runs `work` under a lock, and drops it if the lock is lost. `work` gets the fencing token, which is
-/// greater than that of each earlier holder: what you work on can refuse a late request by it.
+/// Runs `work` under a lock, and cancels it if the lock is lost. `work` gets the fencing token, which increases with
+/// each holder, so the resource can reject a stale holder's requests.
 async fn locked<T>(
     records: &Records,
     name: &str,
@@ -24,7 +24,7 @@ async fn locked<T>(
     Ok(done)
 }
 
-pub async fn show(records: Records) -> Result<(), CallError> {
+pub async fn demo(records: Records) -> Result<(), CallError> {
     let sum = Cell::new(0);
     let add_one = async |_token: u64| {
         let before = sum.get();

@@ -1,5 +1,5 @@
-//! Recipes on records, to copy from: one a file, with a function `show` that plays it on a store. Start
-//! `taskstore dev`, then `cargo run -p taskstore-api --example recipes`.
+//! Recipes for key-value records, one per file, each with a `demo` function that runs it against a store. Start
+//! `taskstore dev`, then `cargo run -p taskstore-client --example recipes`.
 
 mod alias;
 mod election;
@@ -22,25 +22,25 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         addresses: vec![address.unwrap_or_else(|| "localhost:7400".into())],
         trust: Trust::Plain,
     };
-    Ok(show_all(&TaskStoreClient::connect(&endpoints)?).await?)
+    Ok(run_all(&TaskStoreClient::connect(&endpoints)?).await?)
 }
 
-/// Plays each recipe in a namespace of its own.
-pub async fn show_all(client: &TaskStoreClient) -> Result<(), CallError> {
+/// Runs each recipe in its own namespace.
+pub async fn run_all(client: &TaskStoreClient) -> Result<(), CallError> {
     let run = std::process::id();
     let records = |recipe: &str| {
         println!("{recipe}");
         Records::new(client.clone(), format!("{recipe}-{run}"))
     };
-    election::show(records("election")).await?;
-    lock::show(records("lock")).await?;
-    semaphore::show(records("semaphore")).await?;
-    alias::show(records("alias")).await?;
-    session::show(records("session")).await?;
-    insert_once::show(records("insert-once")).await?;
-    sequence::show(records("sequence")).await?;
-    window_limit::show(records("window-limit")).await?;
-    last_n::show(records("last-n")).await?;
-    index::show(records("index")).await?;
-    registry::show(records("registry")).await
+    election::demo(records("election")).await?;
+    lock::demo(records("lock")).await?;
+    semaphore::demo(records("semaphore")).await?;
+    alias::demo(records("alias")).await?;
+    session::demo(records("session")).await?;
+    insert_once::demo(records("insert-once")).await?;
+    sequence::demo(records("sequence")).await?;
+    window_limit::demo(records("window-limit")).await?;
+    last_n::demo(records("last-n")).await?;
+    index::demo(records("index")).await?;
+    registry::demo(records("registry")).await
 }

@@ -1,11 +1,10 @@
-//! Semaphore: at most N processes at a time do something. Each permit is a record, and whoever holds its
-//! lease has it.
+//! Semaphore: limits concurrency across processes to N. Each permit is a lock on one of N records.
 
 use std::time::Duration;
 
 use taskstore_api::{CallError, Lock, Records};
 
-/// How long a permit stays with a process that has died.
+/// How long a crashed process keeps its permit.
 const LEASE: Duration = Duration::from_secs(30);
 
 /// Waits until one of `permits` permits is free.
@@ -19,12 +18,12 @@ async fn permit(records: &Records, permits: u32, name: &str) -> Result<Lock, Cal
                 return Ok(lock);
             }
         }
-        // A permit that is released, or whose lease runs out, is a change.
+        // The watch fires when a permit is released or its lease expires.
         watch.next().await?;
     }
 }
 
-pub async fn show(records: Records) -> Result<(), CallError> {
+pub async fn demo(records: Records) -> Result<(), CallError> {
     let first = permit(&records, 2, "pod-1").await?;
     let _second = permit(&records, 2, "pod-2").await?;
     let third = permit(&records, 2, "pod-3");

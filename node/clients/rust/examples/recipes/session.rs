@@ -1,5 +1,5 @@
-//! Session: each request prolongs it, it ends by itself, and every process learns at once when it is revoked.
-//! A cache works in the same way.
+//! Sessions with a sliding expiration, and a watch that notifies every process of revocations. A cache works the same
+//! way.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -8,21 +8,21 @@ use taskstore_api::{CallError, Change, Records, Watch, Watched};
 
 const IDLE_MAX: Duration = Duration::from_secs(15 * 60);
 
-/// Each put starts the time anew.
+/// Each put resets the TTL.
 async fn touch(records: &Records, id: &str, user: &str) -> Result<(), CallError> {
     let key = format!("sessions/{id}");
     let put = records.write().put_for(&key, user, IDLE_MAX);
     put.send().await.map(drop)
 }
 
-/// What one process knows of all sessions: users by key.
+/// A local cache of all sessions, from key to user.
 struct Sessions {
     users: HashMap<String, String>,
     watch: Watch<String>,
 }
 
 impl Sessions {
-    /// Waits for news. Call this in a loop of its own.
+    /// Applies the next watch event. Call this in a background loop.
     async fn follow(&mut self) -> Result<(), CallError> {
         match self.watch.next().await? {
             Watched::All(records) => {
@@ -38,7 +38,7 @@ impl Sessions {
     }
 }
 
-pub async fn show(records: Records) -> Result<(), CallError> {
+pub async fn demo(records: Records) -> Result<(), CallError> {
     touch(&records, "s-1", "ada").await?;
     let mut sessions = Sessions {
         users: HashMap::new(),

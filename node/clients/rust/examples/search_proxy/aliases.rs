@@ -1,18 +1,18 @@
-//! Aliases: which index a name means, with its history, and the policies that move aliases to new indexes.
+//! Index aliases with their history, and the rollover policies that move them to new indexes.
 
 use serde::{Deserialize, Serialize};
 use taskstore_api::Record;
 
 use super::error::{Error, Result, done};
 use super::store::Store;
-use super::table::{FOR_EVER, Table};
+use super::table::{NO_TTL, Table};
 
 const HISTORY_MAX: usize = 10;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Alias {
     pub index: String,
-    /// Earlier indexes, the newest first.
+    /// Previous indexes, newest first.
     pub history: Vec<String>,
 }
 
@@ -43,14 +43,14 @@ impl Alias {
 
 impl Store {
     pub fn aliases(&self) -> Table<Alias> {
-        self.table("aliases", FOR_EVER)
+        self.table("aliases", NO_TTL)
     }
 
     pub fn rollover_policies(&self) -> Table<Policy> {
-        self.table("rollover-policies", FOR_EVER)
+        self.table("rollover-policies", NO_TTL)
     }
 
-    /// Points an alias to another index, if it is still as the caller has seen it.
+    /// Points an alias at another index, unless it has changed since the caller read it.
     pub async fn flip(&self, seen: Record<Alias>, index: &str) -> Result<()> {
         let write = self.records.write().if_revision(&seen.key, seen.revision);
         done(
@@ -61,7 +61,7 @@ impl Store {
         )
     }
 
-    /// Moves both aliases of a policy to a new index. Nobody sees one moved without the other.
+    /// Atomically moves both aliases of a policy to a new index.
     pub async fn roll_over(&self, policy: &str, index: &str) -> Result<()> {
         let policies = self.rollover_policies();
         let Record {

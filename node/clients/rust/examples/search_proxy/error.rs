@@ -1,4 +1,4 @@
-//! Why the proxy refuses a request.
+//! The proxy's errors.
 
 use taskstore_api::{CallError, v1};
 
@@ -8,18 +8,18 @@ pub type Result<T> = std::result::Result<T, Error>;
 pub enum Error {
     #[error(transparent)]
     Store(#[from] CallError),
-    #[error("this does not exist")]
+    #[error("not found")]
     Missing,
-    #[error("somebody else was faster")]
+    #[error("conflicting update")]
     Conflict,
-    #[error("another request had this idempotency key")]
+    #[error("idempotency key was used by a different request")]
     KeyReused,
-    #[error("the tables are of version {0}")]
+    #[error("unsupported schema version {0}")]
     WrongSchema(u64),
 }
 
 impl Error {
-    /// Returns the status of the HTTP answer.
+    /// Returns the HTTP status code.
     pub fn status(&self) -> u16 {
         match self {
             Error::Missing => 404,
@@ -29,7 +29,7 @@ impl Error {
     }
 }
 
-/// Turns the answer to a write with conditions into an error if one was not met.
+/// Fails with `Conflict` unless the transaction committed.
 pub fn done(written: v1::WriteResponse) -> Result<()> {
     written.done.then_some(()).ok_or(Error::Conflict)
 }

@@ -1,5 +1,4 @@
-//! Jobs: long work in pieces, which any process takes. They are tasks, with a record for how far each has
-//! come.
+//! Resumable background jobs: each is a task, with a record for its checkpoint.
 
 use std::time::Duration;
 
@@ -13,7 +12,7 @@ use super::store::Store;
 pub struct Job {
     pub id: String,
     pub params: bytes::Bytes,
-    /// How far the job has come, also in the hands of a process that died.
+    /// The last checkpoint, which may come from a process that crashed.
     pub cursor: u64,
     lease: v1::Lease,
 }
@@ -40,7 +39,7 @@ impl Store {
         Ok(self.client.create(request).await?.id)
     }
 
-    /// Waits a minute for a job. Another process gets it if this one is silent for as long as `lease`.
+    /// Waits up to a minute for a job. Another process gets it if this one doesn't report within `lease`.
     pub async fn dequeue(&self, queue: &str, lease: Duration) -> Result<Option<Job>> {
         let request = v1::ClaimRequest {
             namespace: self.namespace.clone(),
@@ -68,19 +67,19 @@ impl Store {
         }))
     }
 
-    /// Notes the progress and extends the lease, or ends the job, in one write. Fails with LEASE_LOST if
-    /// another process has taken the job meanwhile.
+    /// Saves a checkpoint and extends the lease, or finishes the job, in one transaction. Fails with LEASE_LOST if
+    /// another process has taken over.
     pub async fn report(&self, job: &Job, progress: Progress) -> Result<()> {
         let (lease, cursor) = (Some(job.lease.clone()), cursor(&job.id));
         let write = self.records.write();
         let write = match progress {
-            Progress::At(place) => {
+            Progress::At(position) => {
                 let extend = v1::ExtendRequest {
                     lease,
                     lease_ms: 0,
                     ..Default::default()
                 };
-                write.settle(Action::Extend(extend)).put(&cursor, &place)
+                write.settle(Action::Extend(extend)).put(&cursor, &position)
             }
             Progress::Completed(result) => {
                 let result = result.into();
@@ -105,7 +104,7 @@ impl Store {
         Ok(self.client.get(request).await?)
     }
 
-    /// Returns the oldest jobs of these states, or of all.
+    /// Returns the oldest jobs in these states. Empty means all states.
     pub async fn jobs(
         &self,
         queue: &str,

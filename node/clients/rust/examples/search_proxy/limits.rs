@@ -1,4 +1,4 @@
-//! Limits that all processes keep together, and the search keys that they replace together.
+//! Rate limits and search key rotation, shared by all processes.
 
 use std::time::Duration;
 
@@ -6,12 +6,12 @@ use serde::{Deserialize, Serialize};
 
 use super::error::Result;
 use super::store::Store;
-use super::table::{FOR_EVER, Table};
+use super::table::{NO_TTL, Table};
 
-/// How long a process counts as alive after it has reported.
+/// How long a process is considered alive after its last report.
 const ALIVE: Duration = Duration::from_secs(60);
 
-/// The answer to one more request.
+/// The rate limiter's decision.
 #[derive(Debug, PartialEq)]
 pub enum Counted {
     Allowed {
@@ -23,7 +23,7 @@ pub enum Counted {
     },
 }
 
-/// The search key that the page of an index uses.
+/// The API key used by an index's search page.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ScopedKey {
     pub id: String,
@@ -33,7 +33,7 @@ pub struct ScopedKey {
 }
 
 impl Store {
-    /// Counts a request in the window that its first request has opened.
+    /// Counts a request in a fixed window, which the first request starts.
     pub async fn count(&self, caller: &str, window: Duration, limit: i64) -> Result<Counted> {
         let key = format!("limits/{caller}");
         let write = self.records.write().add_up_to(&key, 1, limit, window);
@@ -48,27 +48,27 @@ impl Store {
         })
     }
 
-    /// Shuts somebody out for some time.
+    /// Blocks a caller temporarily.
     pub async fn back_off(&self, caller: &str, time: Duration) -> Result<()> {
         self.table("back-offs", time).upsert(caller, &()).await
     }
 
-    /// Returns how long somebody is still shut out.
+    /// Returns how much longer a caller is blocked.
     pub async fn backs_off(&self, caller: &str) -> Result<Option<Duration>> {
-        let found = self.table::<()>("back-offs", FOR_EVER).get(caller).await?;
+        let found = self.table::<()>("back-offs", NO_TTL).get(caller).await?;
         Ok(found.and_then(|found| found.left()))
     }
 
     pub fn scoped_keys(&self) -> Table<ScopedKey> {
-        self.table("scoped-keys", FOR_EVER)
+        self.table("scoped-keys", NO_TTL)
     }
 
-    /// The generation of the scoped key that each living process uses, by `index/process`.
+    /// The generation of the scoped key that each live process uses, by `index/process`.
     pub fn scoped_keys_seen(&self) -> Table<u64> {
         self.table("scoped-keys-seen", ALIVE)
     }
 
-    /// Whether all living processes use this generation, so that the previous key can be revoked.
+    /// Whether all live processes use this generation, so that the previous key can be revoked.
     pub async fn is_seen_by_all(&self, index: &str, generation: u64) -> Result<bool> {
         let seen = self.scoped_keys_seen().list(&format!("{index}/")).await?;
         Ok(seen.iter().all(|row| row.value >= generation))

@@ -1,10 +1,10 @@
-//! The store of a search proxy: 14 tables on records and tasks. The processes of the proxy share it to route
-//! and limit requests, to do none twice, and to take turns in long work.
+//! The shared state of a search proxy, as 14 tables built on records and tasks. The proxy's processes use it for
+//! routing, rate limiting, idempotency and background jobs.
 //!
-//! Start `taskstore dev`, then `cargo run -p taskstore-api --example search_proxy`.
+//! Start `taskstore dev`, then `cargo run -p taskstore-client --example search_proxy`.
 #![allow(
     dead_code,
-    reason = "this shows a part, and node/tests/members uses all of it"
+    reason = "main uses only a part; node/tests/members covers the rest"
 )]
 
 pub mod aliases;
@@ -41,7 +41,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         let task = store
             .insert_task_once("key-7", b"a document", &task)
             .await?;
-        println!("the request with key-7 has made {task}");
+        println!("the request with key-7 created {task}");
     }
 
     let job = store.enqueue("reindex", "products").await?;

@@ -1,4 +1,4 @@
-//! Sessions of searching clients, and of people who administer the proxy.
+//! Client and admin sessions.
 
 use std::time::Duration;
 
@@ -11,11 +11,10 @@ use super::table::Table;
 
 const IDLE_MAX: Duration = Duration::from_secs(15 * 60);
 const ADMIN_MAX: Duration = Duration::from_secs(3600);
-/// Sessions that one write deletes. With their entries in the index they are 1,000 effects, the most there
-/// may be.
-const DELETED_AT_ONCE: usize = 500;
+/// With their index entries, this many sessions reach the limit of 1,000 effects per transaction.
+const DELETE_BATCH: usize = 500;
 
-/// What a client has written last, so that it reads its own writes.
+/// A client's last write, for read-your-writes consistency.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Session {
     pub index: String,
@@ -33,8 +32,7 @@ impl Store {
         self.table("sessions", IDLE_MAX)
     }
 
-    /// Puts a session, and its entry in the index. Each request of a client does this, which starts the time
-    /// of the session anew.
+    /// Saves a session and its index entry. Called on every request, which resets the TTL.
     pub async fn touch_session(&self, id: &str, session: &Session) -> Result<()> {
         let entry = format!("sessions-of/{}/{id}", session.index);
         let write = self.records.write().put_for(&entry, id, IDLE_MAX);
@@ -45,8 +43,8 @@ impl Store {
     pub async fn delete_sessions_of(&self, index: &str) -> Result<usize> {
         let prefix = format!("sessions-of/{index}/");
         let entries = self.records.list::<String>(&prefix).await?;
-        for some in entries.chunks(DELETED_AT_ONCE) {
-            let write = some.iter().fold(self.records.write(), |write, entry| {
+        for batch in entries.chunks(DELETE_BATCH) {
+            let write = batch.iter().fold(self.records.write(), |write, entry| {
                 let session = self.sessions().key(&entry.value);
                 write.delete(&entry.key).delete(&session)
             });
@@ -59,7 +57,7 @@ impl Store {
         self.table("admin-sessions", ADMIN_MAX)
     }
 
-    /// Revokes a session. It stays known as revoked until it would have ended.
+    /// Revokes a session. The record is kept until the session would have expired.
     pub async fn revoke(&self, id: &str) -> Result<()> {
         let mut row = self.admin_sessions().get(id).await?.ok_or(Error::Missing)?;
         row.value.is_revoked = true;
@@ -74,7 +72,7 @@ impl Store {
         Ok(row.is_none_or(|row| row.value.is_revoked))
     }
 
-    /// Tells a process of revoked sessions, so that it need not ask the store at each request.
+    /// Watches for revocations, so that a process need not query the store on each request.
     pub fn revocations(&self) -> Revocations {
         Revocations(self.records.watch(&self.admin_sessions().key("")))
     }
@@ -83,7 +81,7 @@ impl Store {
 pub struct Revocations(Watch<Admin>);
 
 impl Revocations {
-    /// Waits for news, and returns the keys of the revoked sessions among it.
+    /// Waits for the next watch event, and returns the keys of the revoked sessions in it.
     pub async fn next(&mut self) -> Result<Vec<String>> {
         let put = |change| match change {
             Change::Put(row) => Some(row),

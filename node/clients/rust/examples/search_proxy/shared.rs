@@ -1,4 +1,4 @@
-//! What the processes share about their work: who does what, how far it has come, and how it ended.
+//! Coordination between processes: leases, checkpoints and canary results.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -8,9 +8,9 @@ use taskstore_api::{Lock, Record};
 
 use super::error::{Result, done};
 use super::store::Store;
-use super::table::{FOR_EVER, Table};
+use super::table::{NO_TTL, Table};
 
-/// How long a piece of work rests after its process has died.
+/// Failover time after a process crashes.
 const LEASE: Duration = Duration::from_secs(10);
 /// How many runs are kept for each canary.
 const RUNS: i64 = 100;
@@ -24,7 +24,7 @@ pub struct Run {
 impl Store {
     /// Leases: the value is the phase that the work has reached, or `None`.
     pub fn leases(&self) -> Table<Option<String>> {
-        self.table("leases", FOR_EVER)
+        self.table("leases", NO_TTL)
     }
 
     /// Takes the lease on a piece of work, unless another process has it. `release` ends it.
@@ -34,7 +34,7 @@ impl Store {
         Ok(lock.await?)
     }
 
-    /// Notes the phase, also for the next holder. A process that has lost the lease cannot do this.
+    /// Saves the phase as a checkpoint for the next holder. Fails if the lease is lost.
     pub async fn note_phase(&self, scope: &str, lock: &Lock, phase: &str) -> Result<()> {
         let write = self.records.write().if_locked(lock);
         done(write.put(&self.leases().key(scope), phase).send().await?)
@@ -42,27 +42,27 @@ impl Store {
 
     /// The version of the settings that a node has, by `index/node`.
     pub fn settings(&self) -> Table<u64> {
-        self.table("settings", FOR_EVER)
+        self.table("settings", NO_TTL)
     }
 
     /// How many changes of an index a sink has received, by `sink/index`.
     pub fn cursors(&self) -> Table<u64> {
-        self.table("cursors", FOR_EVER)
+        self.table("cursors", NO_TTL)
     }
 
-    /// Raises a version or a cursor. A late report of a lower number changes nothing. Returns what holds now.
+    /// Raises a version or cursor, ignoring lower values, and returns the current value.
     pub async fn raise(&self, table: Table<u64>, id: &str, to: u64) -> Result<u64> {
         let greatest = |now: Option<u64>| now.unwrap_or(0).max(to);
         let raised = self.records.update(&table.key(id), greatest).await?;
         Ok(raised.value)
     }
 
-    /// Runs of canaries: a ring for each, by `canary/slot`.
+    /// A ring buffer of runs per canary, by `canary/slot`.
     pub fn runs(&self) -> Table<Run> {
-        self.table("canary-runs", FOR_EVER)
+        self.table("canary-runs", NO_TTL)
     }
 
-    /// Adds a run in the place of the oldest one.
+    /// Overwrites the oldest run.
     pub async fn insert_run(&self, canary: &str, run: &Run) -> Result<()> {
         let count = format!("canary-run-counts/{canary}");
         let slot = self.records.add(&count, 1).await? % RUNS;

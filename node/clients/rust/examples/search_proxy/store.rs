@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 use taskstore_api::{Records, TaskStoreClient};
 
 use super::error::{Error, Result};
-use super::table::{FOR_EVER, Table};
+use super::table::{NO_TTL, Table};
 
-/// The version of the tables that this program knows.
+/// The schema version that this binary supports.
 const SCHEMA: u64 = 1;
 
 #[derive(Clone)]
@@ -19,7 +19,7 @@ pub struct Store {
     pub records: Records,
 }
 
-/// A search that is tried regularly.
+/// A search that runs periodically as a health check.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Canary {
     pub index: String,
@@ -48,30 +48,30 @@ impl Store {
         }
     }
 
-    pub fn table<T>(&self, name: &'static str, kept: Duration) -> Table<T> {
+    pub fn table<T>(&self, name: &'static str, ttl: Duration) -> Table<T> {
         Table {
             records: self.records.clone(),
             name,
-            kept,
+            ttl,
             of: PhantomData,
         }
     }
 
     pub fn canaries(&self) -> Table<Canary> {
-        self.table("canaries", FOR_EVER)
+        self.table("canaries", NO_TTL)
     }
 
     /// By the hash of the tenant's API key.
     pub fn tenants(&self) -> Table<Tenant> {
-        self.table("tenants", FOR_EVER)
+        self.table("tenants", NO_TTL)
     }
 
     /// By index.
     pub fn pages(&self) -> Table<Page> {
-        self.table("pages", FOR_EVER)
+        self.table("pages", NO_TTL)
     }
 
-    /// Notes the version of the tables if they are new, and refuses those of another version.
+    /// Records the schema version on first use, and rejects any other version.
     pub async fn initialize(&self) -> Result<()> {
         let version = self
             .records
@@ -87,7 +87,7 @@ impl Store {
         Ok(self.records.get("schema").await?.map(|schema| schema.value))
     }
 
-    /// Succeeds if a majority of the members serves.
+    /// Succeeds if the store has a quorum.
     pub async fn health_check(&self) -> Result<()> {
         self.schema_version().await.map(drop)
     }

@@ -9,14 +9,13 @@ use taskstore_api::{Record, Records};
 
 use super::error::Result;
 
-/// Time to live of rows that stay until they are deleted.
-pub const FOR_EVER: Duration = Duration::ZERO;
+/// For rows that never expire.
+pub const NO_TTL: Duration = Duration::ZERO;
 
 pub struct Table<T> {
     pub records: Records,
     pub name: &'static str,
-    /// How long a row stays after it was written.
-    pub kept: Duration,
+    pub ttl: Duration,
     pub of: PhantomData<fn() -> T>,
 }
 
@@ -26,7 +25,7 @@ impl<T: Serialize + DeserializeOwned> Table<T> {
     }
 
     pub async fn upsert(&self, id: &str, row: &T) -> Result<()> {
-        let put = self.records.write().put_for(&self.key(id), row, self.kept);
+        let put = self.records.write().put_for(&self.key(id), row, self.ttl);
         put.send().await?;
         Ok(())
     }
@@ -44,7 +43,7 @@ impl<T: Serialize + DeserializeOwned> Table<T> {
         Ok(self.records.list(&self.key(prefix)).await?)
     }
 
-    /// Deletes the rows of which `is_old` holds, unless they change at the same moment. Returns how many.
+    /// Deletes the rows that match `is_old`, skipping any that change concurrently. Returns the number deleted.
     pub async fn prune(&self, is_old: impl Fn(&T) -> bool) -> Result<usize> {
         let mut pruned = 0;
         for row in self.list("").await? {

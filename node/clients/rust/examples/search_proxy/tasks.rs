@@ -1,4 +1,4 @@
-//! Tasks: what became of each write that a client sent, and which one a repeated request gets.
+//! The status of each indexing request, and the idempotency keys that deduplicate those requests.
 
 use std::time::Duration;
 
@@ -8,11 +8,11 @@ use taskstore_api::{Record, Write, v1};
 
 use super::error::{Error, Result, done};
 use super::store::Store;
-use super::table::{FOR_EVER, Table, now_ms};
+use super::table::{NO_TTL, Table, now_ms};
 
-/// How long a task stays after it has ended.
-const ENDED_KEPT: Duration = Duration::from_secs(7 * 24 * 3600);
-const KEY_KEPT: Duration = Duration::from_secs(24 * 3600);
+/// Retention of finished tasks.
+const FINISHED_TTL: Duration = Duration::from_secs(7 * 24 * 3600);
+const KEY_TTL: Duration = Duration::from_secs(24 * 3600);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Status {
@@ -47,12 +47,12 @@ impl Task {
         }
     }
 
-    /// Puts the task and its copy in the index by status. Only a task that has ended goes by itself.
+    /// Saves the task and its entry in the status index. Only finished tasks expire.
     fn put(&self, write: Write) -> Write {
         let has_ended = self.status > Status::Processing;
-        let kept = if has_ended { ENDED_KEPT } else { FOR_EVER };
-        let write = write.put_for(&format!("tasks/{}", self.id), self, kept);
-        write.put_for(&self.by_status(), self, kept)
+        let ttl = if has_ended { FINISHED_TTL } else { NO_TTL };
+        let write = write.put_for(&format!("tasks/{}", self.id), self, ttl);
+        write.put_for(&self.by_status(), self, ttl)
     }
 
     fn by_status(&self) -> String {
@@ -67,17 +67,16 @@ impl Task {
 
 impl Store {
     pub fn tasks(&self) -> Table<Task> {
-        self.table("tasks", FOR_EVER)
+        self.table("tasks", NO_TTL)
     }
 
-    /// The number that a task has on each search node, by `task/node`. Each is a row of its own, so that
-    /// nodes do not wait for each other.
+    /// The task's id on each search node, by `task/node`. Separate rows avoid contention between nodes.
     pub fn tasks_on_nodes(&self) -> Table<u64> {
-        self.table("tasks-on-nodes", ENDED_KEPT)
+        self.table("tasks-on-nodes", FINISHED_TTL)
     }
 
     pub fn idempotency_keys(&self) -> Table<First> {
-        self.table("idempotency-keys", KEY_KEPT)
+        self.table("idempotency-keys", KEY_TTL)
     }
 
     pub async fn insert_task(&self, task: &Task) -> Result<()> {
@@ -96,13 +95,13 @@ impl Store {
         let row = self.idempotency_keys().key(key);
         let write = self.records.write().if_absent(&row);
         let write = task.put(write.if_absent(&self.tasks().key(&task.id)));
-        match write.put_for(&row, &first, KEY_KEPT).send().await?.done {
+        match write.put_for(&row, &first, KEY_TTL).send().await?.done {
             true => Ok(first.task),
             false => self.task_of(key, body).await?.ok_or(Error::Conflict),
         }
     }
 
-    /// Returns the id of the task that the first request with this key has made, if there was one.
+    /// Returns the id of the task created by the first request with this key, if any.
     pub async fn task_of(&self, key: &str, body: &[u8]) -> Result<Option<String>> {
         let first = self.idempotency_keys().get(key).await?;
         match first.map(|first| first.value) {
@@ -111,7 +110,7 @@ impl Store {
         }
     }
 
-    /// Sets the status of a task. It never goes back, in whatever order the nodes report.
+    /// Sets the status of a task. It only moves forward, even if nodes report out of order.
     pub async fn set_status(&self, id: &str, status: Status) -> Result<()> {
         loop {
             let Record {
@@ -132,7 +131,7 @@ impl Store {
         }
     }
 
-    /// Returns tasks of one status, the newest first.
+    /// Returns tasks of one status, newest first.
     pub async fn list_tasks(&self, status: Status, limit: u32) -> Result<Vec<Task>> {
         let request = v1::ListRecordsRequest {
             namespace: self.namespace.clone(),
@@ -147,7 +146,7 @@ impl Store {
     }
 }
 
-/// Returns the hash under which a body or a secret is known.
+/// Returns the SHA-256 in hex.
 pub fn sha256(bytes: &[u8]) -> String {
     let hash = digest(&SHA256, bytes);
     hash.as_ref()

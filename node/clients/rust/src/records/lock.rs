@@ -1,9 +1,9 @@
-//! A lock: the lease on a record, which is extended while its holder lives.
+//! A distributed lock: a lease on a record, renewed in the background.
 //!
 //! ```text
 //! acquire ─▶ held ──each third of the lease: extend──▶ held ─▶ release, or drop
 //!             │
-//!             └── refused, or two thirds without an answer ─▶ lost
+//!             └── rejected, or no response for two thirds of the lease ─▶ lost
 //! ```
 
 use std::time::Duration;
@@ -12,13 +12,12 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
+use super::Records;
 use crate::client::TaskStoreClient;
 use crate::error::CallError;
-use crate::lease::Given;
-use crate::records::Records;
+use crate::lease::Heartbeat;
 use crate::v1;
 
-/// The longest wait of one request.
 const WAIT_MAX: Duration = Duration::from_millis(v1::bounds::WRITE_WAIT_MS_MAX);
 
 /// Holds the lease on a record until it is released or dropped.
@@ -27,25 +26,30 @@ pub struct Lock {
     client: TaskStoreClient,
     lease: v1::Lease,
     is_lost: watch::Receiver<bool>,
-    keeper: AbortHandle,
+    heartbeat_task: AbortHandle,
     is_released: bool,
 }
 
 impl Lock {
-    pub(crate) async fn acquire(
+    pub(super) async fn acquire(
         records: &Records,
         acquire: v1::Acquire,
-        length: Duration,
+        duration: Duration,
         wait: Duration,
     ) -> Result<Option<Lock>, CallError> {
-        let until = Instant::now() + wait;
+        let wait_end = Instant::now() + wait;
         loop {
-            let mut since = Instant::now();
+            let mut renewed_at = Instant::now();
             let effect = v1::effect::Effect::Acquire(acquire.clone());
-            let left = until.saturating_duration_since(since).min(WAIT_MAX);
-            let written = records.write().effect(effect).wait(left).send().await?;
+            let remaining = wait_end.saturating_duration_since(renewed_at).min(WAIT_MAX);
+            let written = records
+                .write()
+                .effect(effect)
+                .wait(remaining)
+                .send()
+                .await?;
             if !written.done {
-                match Instant::now() < until {
+                match Instant::now() < wait_end {
                     true => continue,
                     false => return Ok(None),
                 }
@@ -56,9 +60,9 @@ impl Lock {
                 lease_token: written.revision,
                 ..Default::default()
             };
-            if since.elapsed() > length / 3 {
-                // The lease began at an unknown moment of the wait.
-                since = Instant::now();
+            if renewed_at.elapsed() > duration / 3 {
+                // The lease started at an unknown time during the wait, so renew it to get a known deadline.
+                renewed_at = Instant::now();
                 let request = v1::ExtendRequest {
                     lease: Some(lease.clone()),
                     lease_ms: acquire.lease_ms,
@@ -69,39 +73,38 @@ impl Lock {
                     extended => extended?,
                 };
             }
-            let given = Given {
+            let heartbeat = Heartbeat {
                 lease: lease.clone(),
                 lease_ms: acquire.lease_ms,
-                length,
-                since,
-                limit: since + length * 2 / 3,
-                thirds: 2,
+                duration,
+                renewed_at,
+                deadline: renewed_at + duration * 2 / 3,
+                deadline_thirds: 2,
             };
             let (lost, is_lost) = watch::channel(false);
             let client = records.client.clone();
-            let keep = async move {
-                let key = given.lease.key.clone();
-                given.keep(&client).await;
-                tracing::warn!(key, "the lock is lost");
+            let renew = async move {
+                let key = heartbeat.lease.key.clone();
+                heartbeat.run(&client).await;
+                tracing::warn!(target: "taskstore_api::lock", key, "lock lost");
                 lost.send_replace(true);
             };
             return Ok(Some(Lock {
                 client: records.client.clone(),
                 lease,
                 is_lost,
-                keeper: tokio::spawn(keep).abort_handle(),
+                heartbeat_task: tokio::spawn(renew).abort_handle(),
                 is_released: false,
             }));
         }
     }
 
-    /// The lease, as a condition for writes and for calls of the protocol.
+    /// Returns the lease, for use in transaction conditions and raw requests.
     pub fn lease(&self) -> &v1::Lease {
         &self.lease
     }
 
-    /// Returns the fencing token. Each holder has a greater one than all before it, so another system can
-    /// refuse what an earlier holder still sends.
+    /// Returns the fencing token. It increases with each holder, so another system can reject a stale holder's requests.
     pub fn token(&self) -> u64 {
         self.lease.lease_token
     }
@@ -110,19 +113,18 @@ impl Lock {
         *self.is_lost.borrow()
     }
 
-    /// Returns once the lock is lost, or cannot be relied on for long: two thirds of the lease have passed
-    /// without an answer of the store. The last third is there to stop what the lock protects.
+    /// Resolves when the lock is lost, or when two thirds of the lease pass without a renewal. The last third gives you
+    /// time to stop the protected work.
     pub async fn lost(&self) {
         let mut is_lost = self.is_lost.clone();
-        // The sender lives until the keeper ends, and a keeper ends only once the lock is lost.
+        // An error means that the heartbeat task has ended, which also means that the lock is lost.
         let _ = is_lost.wait_for(|is_lost| *is_lost).await;
     }
 
-    /// Frees the record and returns once that is done. Without this call, dropping the lock does the same in
-    /// the background.
+    /// Releases the lock and waits for the response. Dropping the lock releases it in the background.
     pub async fn release(mut self) -> Result<(), CallError> {
         self.is_released = true;
-        self.keeper.abort();
+        self.heartbeat_task.abort();
         match self.send_release().await {
             Err(error) if error.is_lease_lost() => Ok(()),
             released => released,
@@ -138,10 +140,10 @@ impl Lock {
 
 impl Drop for Lock {
     fn drop(&mut self) {
-        self.keeper.abort();
+        self.heartbeat_task.abort();
         let runtime = tokio::runtime::Handle::try_current();
         if let (false, Ok(runtime)) = (self.is_released, runtime) {
-            // If this call gets lost, the lease ends by itself.
+            // If this call fails, the lease expires anyway.
             runtime.spawn(self.send_release());
         }
     }

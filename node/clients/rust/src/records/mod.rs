@@ -1,5 +1,4 @@
-//! Records with values of Rust types. They are stored as JSON, so that people and other programs can read
-//! them.
+//! Typed access to key-value records. Values are stored as JSON, so other clients can read them.
 //!
 //! ```no_run
 //! # async fn example(client: taskstore_api::TaskStoreClient) -> Result<(), taskstore_api::CallError> {
@@ -9,11 +8,15 @@
 //! records.put("alias/products", &"products-v2").await?;
 //! let moved = records.write().if_revision("cursor", 7).put("cursor", &42).add("moves", 1).send().await?;
 //! if !moved.done {
-//!     println!("somebody else was faster: {:?}", moved.found);
+//!     println!("conflict: {:?}", moved.found);
 //! }
 //! # Ok(())
 //! # }
 //! ```
+
+pub(crate) mod lock;
+pub(crate) mod transaction;
+pub(crate) mod watch;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,36 +26,35 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tonic::Code;
 
+use self::lock::Lock;
+use self::transaction::{Write, ms};
+use self::watch::Watch;
 use crate::client::TaskStoreClient;
 use crate::error::CallError;
-use crate::lock::Lock;
 use crate::v1;
-use crate::watch::Watch;
-use crate::write::{Write, ms};
 
-/// Records in one page of a list.
 const PAGE_SIZE: u32 = v1::bounds::LIST_RECORDS_PAGE_SIZE_MAX as u32;
 
-/// The records of one namespace.
+/// The key-value records of one namespace.
 #[derive(Debug, Clone)]
 pub struct Records {
-    pub(crate) client: TaskStoreClient,
-    pub(crate) namespace: String,
-    /// The latest revision that this handle has written or read, if any member may answer its reads.
-    seen: Option<Arc<AtomicU64>>,
+    client: TaskStoreClient,
+    namespace: String,
+    /// With follower reads: the highest revision that this handle has written or read.
+    observed: Option<Arc<AtomicU64>>,
 }
 
-/// A record with its value.
+/// A record with its decoded value.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Record<T> {
     pub key: String,
     pub value: T,
     pub revision: u64,
-    /// Unix milliseconds at which the record is deleted; 0 means never.
+    /// Unix time in milliseconds at which the record expires; 0 means never.
     pub expires_ms: u64,
-    /// The name of whoever holds the lease; empty while the record is free.
+    /// Name of the lease holder; empty if the record is not leased.
     pub holder: String,
-    /// The fencing token of the lease; 0 while the record is free.
+    /// Fencing token of the lease; 0 if the record is not leased.
     pub lease_token: u64,
 }
 
@@ -61,27 +63,29 @@ impl Records {
         Records {
             client,
             namespace: namespace.into(),
-            seen: None,
+            observed: None,
         }
     }
 
-    /// Lets the member that the client talks to answer reads by itself, which spares the way to the leader.
-    /// Reads then show at least everything that this handle and its clones have written or read before.
+    /// Enables follower reads, which save the hop to the leader. Reads still reflect everything that this handle and its
+    /// clones have written or read (read-your-writes and monotonic reads).
     pub fn from_any_member(self) -> Records {
         Records {
-            seen: Some(Arc::default()),
+            observed: Some(Arc::default()),
             ..self
         }
     }
 
-    pub(crate) fn saw(&self, revision: u64) {
-        if let Some(seen) = &self.seen {
-            seen.fetch_max(revision, Ordering::Relaxed);
+    fn observe_revision(&self, revision: u64) {
+        if let Some(observed) = &self.observed {
+            observed.fetch_max(revision, Ordering::Relaxed);
         }
     }
 
     fn min_revision(&self) -> Option<u64> {
-        self.seen.as_ref().map(|seen| seen.load(Ordering::Relaxed))
+        self.observed
+            .as_ref()
+            .map(|observed| observed.load(Ordering::Relaxed))
     }
 
     pub async fn get<T: DeserializeOwned>(
@@ -93,13 +97,12 @@ impl Records {
             keys: vec![key.to_owned()],
             min_revision: self.min_revision(),
         };
-        let mut answer = self.client.get_records(request).await?;
-        self.saw(answer.revision);
-        answer.records.pop().map(Record::read).transpose()
+        let mut response = self.client.get_records(request).await?;
+        self.observe_revision(response.revision);
+        response.records.pop().map(Record::decode).transpose()
     }
 
-    /// Returns all records whose keys start with `prefix`, in the order of their keys. A list of several
-    /// pages may show changes that happen meanwhile.
+    /// Returns all records under `prefix`, sorted by key. A list that spans several pages is not a consistent snapshot.
     pub async fn list<T: DeserializeOwned>(
         &self,
         prefix: &str,
@@ -108,8 +111,8 @@ impl Records {
         Ok(records)
     }
 
-    /// Returns all records and the revision of the first page. A watch asks for the changes after that revision.
-    pub(crate) async fn list_all<T: DeserializeOwned>(
+    /// Also returns the first page's revision, from which a watch continues.
+    async fn list_all<T: DeserializeOwned>(
         &self,
         prefix: &str,
     ) -> Result<(Vec<Record<T>>, u64), CallError> {
@@ -122,37 +125,36 @@ impl Records {
         };
         let (mut records, mut first) = (Vec::new(), None);
         let read = |page: v1::ListRecordsResponse| {
-            self.saw(page.revision);
+            self.observe_revision(page.revision);
             first.get_or_insert(page.revision);
             records.extend(page.records);
         };
         self.client.pages(request, read).await?;
-        let records = records.into_iter().map(Record::read);
+        let records = records.into_iter().map(Record::decode);
         Ok((records.collect::<Result<_, _>>()?, first.unwrap_or(0)))
     }
 
-    /// Puts a value under a key and returns the new revision. Fails with LEASE_HELD while another holds the
-    /// record's lease.
+    /// Sets a value and returns the new revision. Fails with LEASE_HELD if the record is leased.
     pub async fn put<T: Serialize + ?Sized>(&self, key: &str, value: &T) -> Result<u64, CallError> {
         let written = self.write().put(key, value).send().await?;
-        Ok(done(key, written)?.revision)
+        Ok(committed(key, written)?.revision)
     }
 
-    /// Deletes a record if there is one. Fails with LEASE_HELD while another holds the record's lease.
+    /// Deletes a record if it exists. Fails with LEASE_HELD if it is leased.
     pub async fn delete(&self, key: &str) -> Result<(), CallError> {
         let written = self.write().delete(key).send().await?;
-        done(key, written).map(drop)
+        committed(key, written).map(drop)
     }
 
-    /// Adds to a number and returns the sum. A record that does not exist counts as 0.
+    /// Atomically adds to a counter and returns its new value. A missing record counts as 0.
     pub async fn add(&self, key: &str, by: i64) -> Result<i64, CallError> {
         let written = self.write().add(key, by).send().await?;
-        let added = done(key, written)?.added;
+        let added = committed(key, written)?.added;
         Ok(added.first().copied().unwrap_or_default())
     }
 
-    /// Changes a value by a function of the current one, which is called again whenever another writer was faster. The
-    /// record keeps its time of expiry. Returns the record as it was written.
+    /// Read-modify-write with compare-and-swap: `change` is called again after each conflict. Keeps the record's
+    /// expiration, and returns the record as written.
     pub async fn update<T: Serialize + DeserializeOwned>(
         &self,
         key: &str,
@@ -177,30 +179,30 @@ impl Records {
                     lease_token: 0,
                 });
             }
-            let now = written.found.pop();
-            if let Some(held) = now.as_ref().filter(|now| now.lease_token != 0) {
-                return Err(is_held(held));
+            let current = written.found.pop();
+            if let Some(held) = current.as_ref().filter(|record| record.lease_token != 0) {
+                return Err(lease_held(held));
             }
-            found = now.map(Record::read).transpose()?;
+            found = current.map(Record::decode).transpose()?;
         }
     }
 
-    /// Begins a write of several changes that happen together or not at all.
+    /// Starts a transaction.
     pub fn write(&self) -> Write {
         Write::new(self.clone())
     }
 
-    /// Follows all records whose keys start with `prefix`.
+    /// Watches all records under `prefix`.
     pub fn watch<T: DeserializeOwned>(&self, prefix: &str) -> Watch<T> {
         Watch::new(self.clone(), prefix)
     }
 
-    /// Takes the lease on a record as soon as it is free, and keeps it until the lock is released or dropped.
-    /// `holder` is only shown. `lease` is how long the record stays locked if this process dies.
+    /// Waits for a distributed lock on a record, and renews it until it is released or dropped. `holder` is for display
+    /// only. `lease` is how long the record stays locked if this process dies.
     pub async fn lock(&self, key: &str, holder: &str, lease: Duration) -> Result<Lock, CallError> {
         loop {
-            let patience = Duration::from_hours(24);
-            if let Some(lock) = self.try_lock(key, holder, lease, patience).await? {
+            let wait = Duration::from_hours(24);
+            if let Some(lock) = self.try_lock(key, holder, lease, wait).await? {
                 return Ok(lock);
             }
         }
@@ -217,8 +219,8 @@ impl Records {
         Lock::acquire(self, acquire(key, holder, lease), lease, wait).await
     }
 
-    /// Takes the lease on a record that exists only as long as the lease. So a list of such records has the
-    /// holders that are alive. Returns `None` if the record does not become free within `wait`.
+    /// Locks an ephemeral record, which is deleted when its lease ends. Listing such records gives the live holders, as
+    /// in service discovery. Returns `None` if the record does not become free within `wait`.
     pub async fn register(
         &self,
         key: &str,
@@ -244,7 +246,7 @@ fn acquire(key: &str, holder: &str, lease: Duration) -> v1::Acquire {
 }
 
 impl<T> Record<T> {
-    /// Returns the time until the record expires, by the clock of this machine; `None` if it never does.
+    /// Returns the remaining time to live by the local clock, or `None` if the record never expires.
     pub fn left(&self) -> Option<Duration> {
         let end = UNIX_EPOCH + Duration::from_millis(self.expires_ms);
         let left = end.duration_since(SystemTime::now()).unwrap_or_default();
@@ -253,9 +255,9 @@ impl<T> Record<T> {
 }
 
 impl<T: DeserializeOwned> Record<T> {
-    pub(crate) fn read(record: v1::Record) -> Result<Record<T>, CallError> {
+    fn decode(record: v1::Record) -> Result<Record<T>, CallError> {
         let value: &[u8] = match &record.value[..] {
-            // The record was locked before anybody put a value.
+            // Locking a missing record creates it without a value.
             b"" => b"null",
             value => value,
         };
@@ -264,7 +266,7 @@ impl<T: DeserializeOwned> Record<T> {
                 "the value of {} is not of the expected type: {error}",
                 record.key
             );
-            CallError::of_client(Code::FailedPrecondition, "UNEXPECTED_VALUE", message)
+            CallError::local(Code::FailedPrecondition, "UNEXPECTED_VALUE", message)
         })?;
         Ok(Record {
             key: record.key,
@@ -277,22 +279,22 @@ impl<T: DeserializeOwned> Record<T> {
     }
 }
 
-/// Returns the answer to a write without conditions. Only a lease can stand in its way.
-fn done(key: &str, written: v1::WriteResponse) -> Result<v1::WriteResponse, CallError> {
+/// Checks the response to an unconditional write, which only a lease can block.
+fn committed(key: &str, written: v1::WriteResponse) -> Result<v1::WriteResponse, CallError> {
     match written.found.first() {
         _ if written.done => Ok(written),
-        Some(held) => Err(is_held(held)),
-        None => Err(is_held(&v1::Record {
+        Some(held) => Err(lease_held(held)),
+        None => Err(lease_held(&v1::Record {
             key: key.to_owned(),
             ..Default::default()
         })),
     }
 }
 
-fn is_held(record: &v1::Record) -> CallError {
+fn lease_held(record: &v1::Record) -> CallError {
     let message = format!(
         "{} is leased by {:?} for another {} ms",
         record.key, record.holder, record.lease_ms
     );
-    CallError::of_client(Code::FailedPrecondition, "LEASE_HELD", message)
+    CallError::local(Code::FailedPrecondition, "LEASE_HELD", message)
 }

@@ -1,30 +1,31 @@
-//! Writes that change several records and tasks together.
+//! Builds transactions over records and tasks.
 
 use std::time::Duration;
 
 use serde::Serialize;
 use tonic::Code;
 
-use crate::client::fill_in;
+use super::Records;
+use super::lock::Lock;
+use crate::client::ensure_id;
 use crate::error::CallError;
-use crate::lock::Lock;
-use crate::records::Records;
 use crate::v1;
 use crate::v1::condition::Condition;
 use crate::v1::effect::Effect;
 
-/// Conditions and effects. Nothing happens before `send`, and then all of it or nothing.
+/// A transaction: conditions and effects that [`send`](Self::send) applies atomically.
+#[doc(alias = "Transaction")]
 #[derive(Debug, Clone)]
-#[must_use = "nothing is written before it is sent"]
+#[must_use = "a transaction does nothing until it is sent"]
 pub struct Write {
     records: Records,
     request: v1::WriteRequest,
-    /// The first value that could not be written as JSON.
-    malformed: Option<CallError>,
+    /// The first serialization error, which `send` returns.
+    error: Option<CallError>,
 }
 
 impl Write {
-    pub(crate) fn new(records: Records) -> Write {
+    pub(super) fn new(records: Records) -> Write {
         let request = v1::WriteRequest {
             namespace: records.namespace.clone(),
             ..Default::default()
@@ -32,11 +33,11 @@ impl Write {
         Write {
             records,
             request,
-            malformed: None,
+            error: None,
         }
     }
 
-    /// Requires that the record has not changed since this revision. 0 means that there must be none.
+    /// Compare-and-swap: requires the record to have this revision, or with 0, not to exist.
     pub fn if_revision(self, key: &str, revision: u64) -> Write {
         self.condition(Condition::Record(v1::RecordIs {
             key: key.to_owned(),
@@ -62,7 +63,7 @@ impl Write {
         self.put_for(key, value, Duration::ZERO)
     }
 
-    /// Puts a value that is deleted after `ttl`, which is rounded up to milliseconds.
+    /// Sets a value that expires after `ttl`, rounded up to milliseconds.
     pub fn put_for<T: Serialize + ?Sized>(mut self, key: &str, value: &T, ttl: Duration) -> Write {
         match serde_json::to_vec(value) {
             Ok(value) => self.effect(Effect::Put(v1::Put {
@@ -71,9 +72,9 @@ impl Write {
                 ttl_ms: ms(ttl),
             })),
             Err(error) => {
-                let message = format!("the value for {key} cannot be written as JSON: {error}");
-                let error = CallError::of_client(Code::InvalidArgument, "INVALID_FIELD", message);
-                self.malformed.get_or_insert(error);
+                let message = format!("cannot serialize the value of {key} as JSON: {error}");
+                let error = CallError::local(Code::InvalidArgument, "INVALID_FIELD", message);
+                self.error.get_or_insert(error);
                 self
             }
         }
@@ -92,8 +93,8 @@ impl Write {
         }))
     }
 
-    /// Adds unless the sum would exceed `max`. The record is deleted after `ttl`, counted from the first add;
-    /// zero means never.
+    /// Adds to a counter, and blocks the transaction if the sum would exceed `max`. The record expires `ttl` after the
+    /// first add; zero means never.
     pub fn add_up_to(self, key: &str, by: i64, max: i64, ttl: Duration) -> Write {
         self.effect(Effect::Add(v1::Add {
             key: key.to_owned(),
@@ -103,45 +104,45 @@ impl Write {
         }))
     }
 
-    /// Creates a task. Without an id it gets a new one.
+    /// Creates a task, with a generated id if it has none.
     pub fn create(self, queue: &str, mut task: v1::NewTask) -> Write {
-        fill_in(&mut task.id);
+        ensure_id(&mut task.id);
         self.effect(Effect::Create(v1::CreateTask {
             queue: queue.to_owned(),
             task: Some(task),
         }))
     }
 
-    /// Completes, fails or releases a claimed task.
+    /// Completes, fails, releases or extends a claimed task.
     pub fn settle(self, action: v1::settle::Action) -> Write {
         let action = Some(action);
         self.effect(Effect::Settle(v1::Settle { action }))
     }
 
-    /// Waits up to this long until the write can be done; a minute at most.
+    /// Sets how long to wait until the transaction can commit, up to a minute.
     pub fn wait(mut self, wait: Duration) -> Write {
         self.request.wait_ms = ms(wait);
         self
     }
 
-    /// Sends the write, again if need be. An answer with `done: false` says in `found` what stood in the way.
+    /// Sends the transaction. If it did not commit, `done` is false and `found` has the conflicting records.
     pub async fn send(self) -> Result<v1::WriteResponse, CallError> {
-        if let Some(malformed) = self.malformed {
-            return Err(malformed);
+        if let Some(error) = self.error {
+            return Err(error);
         }
         let written = self.records.client.write(self.request).await?;
-        self.records.saw(written.revision);
+        self.records.observe_revision(written.revision);
         Ok(written)
     }
 
-    /// Adds any effect of the protocol, also one that has no method here.
+    /// Adds a raw effect.
     pub fn effect(mut self, effect: Effect) -> Write {
         let effect = Some(effect);
         self.request.effects.push(v1::Effect { effect });
         self
     }
 
-    /// Adds a condition of the protocol.
+    /// Adds a raw condition.
     pub fn condition(mut self, condition: Condition) -> Write {
         let condition = Some(condition);
         self.request.conditions.push(v1::Condition { condition });
@@ -149,7 +150,7 @@ impl Write {
     }
 }
 
-/// Returns the duration in milliseconds, rounded up, because 0 means no end.
+/// Converts to milliseconds, rounding up because 0 means "never".
 pub(crate) fn ms(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }

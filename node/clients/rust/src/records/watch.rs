@@ -1,33 +1,33 @@
-//! Follows the records under a prefix, from whichever member answers.
+//! Watches the records under a prefix, by listing them and then long-polling for changes.
 
 use std::marker::PhantomData;
 
 use serde::de::DeserializeOwned;
 
+use super::{Record, Records};
 use crate::error::CallError;
-use crate::records::{Record, Records};
 use crate::v1;
 
-/// How long one request waits for a change.
+/// Long-poll timeout of one request.
 const WAIT_MS: u64 = 30_000;
 
-/// The records under a prefix, and then their changes.
+/// Yields the records under a prefix, and then their changes.
 #[derive(Debug)]
 pub struct Watch<T> {
     records: Records,
     prefix: String,
-    /// The revision, and the key within it, after which the next request continues. `None` before the first list.
-    after: Option<(u64, String)>,
-    of: PhantomData<fn() -> T>,
+    /// The last revision and key seen. `None` until the initial list.
+    cursor: Option<(u64, String)>,
+    value_type: PhantomData<fn() -> T>,
 }
 
-/// The records or changes that a watch has seen.
+/// An event from a watch.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Watched<T> {
-    /// All records under the prefix. This comes first, and again if the store no longer knows what was removed since
-    /// the last answer. The caller must forget all records that are not in here.
+    /// All records under the prefix, which replace any cached state. This comes first, and again if the watch falls so
+    /// far behind that tombstones were compacted.
     All(Vec<Record<T>>),
-    /// The newest state of each record that has changed. States in between may be missing.
+    /// The latest state of each changed record. Intermediate states may be skipped.
     Changes(Vec<Change<T>>),
 }
 
@@ -38,19 +38,18 @@ pub enum Change<T> {
 }
 
 impl<T: DeserializeOwned> Watch<T> {
-    pub(crate) fn new(records: Records, prefix: &str) -> Watch<T> {
+    pub(super) fn new(records: Records, prefix: &str) -> Watch<T> {
         Watch {
             records,
             prefix: prefix.to_owned(),
-            after: None,
-            of: PhantomData,
+            cursor: None,
+            value_type: PhantomData,
         }
     }
 
-    /// Waits for something new. After an error, or if this future is dropped, the next call continues where the
-    /// last answer ended.
+    /// Waits for the next event. Cancel-safe: after an error or a dropped future, the next call resumes without a gap.
     pub async fn next(&mut self) -> Result<Watched<T>, CallError> {
-        while let Some((after_revision, after_key)) = self.after.clone() {
+        while let Some((after_revision, after_key)) = self.cursor.clone() {
             let request = v1::ChangesRequest {
                 namespace: self.records.namespace.clone(),
                 prefix: self.prefix.clone(),
@@ -58,33 +57,33 @@ impl<T: DeserializeOwned> Watch<T> {
                 after_key,
                 wait_ms: WAIT_MS,
             };
-            let answer = match self.records.client.changes(request).await {
+            let response = match self.records.client.changes(request).await {
                 Err(error) if error.reason() == "COMPACTED" => break,
-                answer => answer?,
+                response => response?,
             };
-            let changes = answer.changes.into_iter().map(Change::read);
+            let changes = response.changes.into_iter().map(Change::decode);
             let changes = changes.collect::<Result<Vec<_>, _>>()?;
-            self.records.saw(answer.revision);
-            self.after = Some((answer.revision, answer.last_key));
+            self.records.observe_revision(response.revision);
+            self.cursor = Some((response.revision, response.last_key));
             if !changes.is_empty() {
                 return Ok(Watched::Changes(changes));
             }
         }
         let (records, revision) = self.records.list_all(&self.prefix).await?;
-        self.after = Some((revision, String::new()));
+        self.cursor = Some((revision, String::new()));
         Ok(Watched::All(records))
     }
 }
 
 impl<T: DeserializeOwned> Change<T> {
-    fn read(change: v1::Change) -> Result<Change<T>, CallError> {
+    fn decode(change: v1::Change) -> Result<Change<T>, CallError> {
         let record = change.record.unwrap_or_default();
         match change.removed {
             true => Ok(Change::Removed {
                 key: record.key,
                 revision: record.revision,
             }),
-            false => Record::read(record).map(Change::Put),
+            false => Record::decode(record).map(Change::Put),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The facts that members have told a client about their store: the latest incarnation, and who leads.
+//! What the client has learned from responses: the store's id, its latest incarnation and its leader.
 
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, Mutex};
@@ -7,66 +7,62 @@ use http::{HeaderMap, HeaderValue};
 
 use crate::{INCARNATION_HEADER, STORE_HEADER, locked};
 
-/// The latest facts about a store. Clones share them.
+/// Shared by all connections of a client.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Latest(Arc<Heard>);
+pub(crate) struct ClusterView(Arc<Shared>);
 
 #[derive(Debug, Default)]
-struct Heard {
-    /// The latest incarnation; 0 before the first answer.
+struct Shared {
+    /// 0 before the first response.
     incarnation: AtomicU16,
-    leader: Mutex<Option<String>>,
-    /// The id of the store at the address that the client was given.
-    store: Mutex<Option<HeaderValue>>,
+    leader_hint: Mutex<Option<String>>,
+    /// Id of the store behind the configured endpoints.
+    store_id: Mutex<Option<HeaderValue>>,
 }
 
-impl Latest {
-    pub fn get(&self) -> u16 {
+impl ClusterView {
+    pub fn incarnation(&self) -> u16 {
         self.0.incarnation.load(Ordering::Relaxed)
     }
 
-    pub fn hear(&self, said: u16) {
-        self.0.incarnation.fetch_max(said, Ordering::Relaxed);
+    pub fn raise_incarnation(&self, incarnation: u16) {
+        self.0.incarnation.fetch_max(incarnation, Ordering::Relaxed);
     }
 
-    /// Notes the name of the member that leads.
-    pub fn hear_leader(&self, name: String) {
-        *locked(&self.0.leader) = Some(name);
-    }
-
-    /// Returns the leader's name, if one was heard since the last call.
-    pub fn take_leader(&self) -> Option<String> {
-        locked(&self.0.leader).take()
-    }
-
-    /// Notes which store answers at the address.
-    pub fn hear_store(&self, headers: &HeaderMap) {
-        *locked(&self.0.store) = store_in(headers);
-    }
-
-    /// Whether these headers come from the store that answers at the client's address.
-    pub fn is_same_store(&self, headers: &HeaderMap) -> bool {
-        let here = store_in(headers);
-        here.is_some() && here == *locked(&self.0.store)
-    }
-
-    /// Adds the latest incarnation to a request. A member of an earlier incarnation, which may not know that it was
-    /// replaced, then refuses the call.
-    pub fn tell(&self, headers: &mut HeaderMap) {
-        let known = self.get();
-        if known > 0 {
-            headers.insert(INCARNATION_HEADER, known.into());
+    /// Adds the incarnation to a request, to fence off members that don't know they were replaced.
+    pub fn write_incarnation(&self, headers: &mut HeaderMap) {
+        let incarnation = self.incarnation();
+        if incarnation > 0 {
+            headers.insert(INCARNATION_HEADER, incarnation.into());
         }
     }
 
-    pub fn hear_headers(&self, headers: &HeaderMap) {
-        let said = headers.get(INCARNATION_HEADER);
-        let said = said.and_then(|said| said.to_str().ok()?.parse().ok());
-        self.hear(said.unwrap_or(0));
+    pub fn read_incarnation(&self, headers: &HeaderMap) {
+        let header = headers.get(INCARNATION_HEADER);
+        let incarnation = header.and_then(|value| value.to_str().ok()?.parse().ok());
+        self.raise_incarnation(incarnation.unwrap_or(0));
+    }
+
+    pub fn set_leader_hint(&self, host: String) {
+        *locked(&self.0.leader_hint) = Some(host);
+    }
+
+    pub fn take_leader_hint(&self) -> Option<String> {
+        locked(&self.0.leader_hint).take()
+    }
+
+    pub fn read_store_id(&self, headers: &HeaderMap) {
+        *locked(&self.0.store_id) = store_id(headers);
+    }
+
+    /// Whether a response comes from the store behind the configured endpoints.
+    pub fn is_same_store(&self, headers: &HeaderMap) -> bool {
+        let id = store_id(headers);
+        id.is_some() && id == *locked(&self.0.store_id)
     }
 }
 
-fn store_in(headers: &HeaderMap) -> Option<HeaderValue> {
-    let store = headers.get(STORE_HEADER);
-    store.filter(|store| !store.is_empty()).cloned()
+fn store_id(headers: &HeaderMap) -> Option<HeaderValue> {
+    let id = headers.get(STORE_HEADER);
+    id.filter(|id| !id.is_empty()).cloned()
 }

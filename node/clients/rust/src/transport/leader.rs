@@ -1,98 +1,74 @@
-//! A connection to the member that leads, beside those to the addresses of the store. The other members would pass each
-//! call on to the leader.
+//! An extra connection straight to the leader, which saves writes the hop through a follower.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::incarnation::Latest;
-use crate::line::{KEEP_ALIVE_EVERY, KEEP_ALIVE_TIMEOUT, Line};
+use super::cluster_view::ClusterView;
+use super::connection::Connection;
 use crate::locked;
 
-/// Time between two tries to reach the same leader. The names of members lead nowhere outside their Kubernetes.
-const SAME_AGAIN_AFTER: Duration = Duration::from_secs(60);
-/// Time between two tries to reach different leaders, and before the first. During an election members can name one after
-/// the other. A program that only makes a few calls does not even look up the name.
-const OTHER_AFTER: Duration = Duration::from_millis(500);
-/// Longest pause before a connection, in milliseconds. The pause is random, so that not all clients come to a new
-/// leader at once.
-const PAUSE_MS_MAX: u64 = 500;
-
-/// Where a stream leads.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Toward {
-    /// An address of the store.
-    Address,
-    /// The member that leads, by the name that another member has given.
-    Leader,
-}
-
-impl Toward {
-    /// The silence during a call after which the member is pinged, and the time it has to answer. Calls to a leader whose
-    /// machine has died should go on elsewhere as soon as there is a new one.
-    pub fn keep_alive(self) -> (Duration, Duration) {
-        match self {
-            Toward::Address => (KEEP_ALIVE_EVERY, KEEP_ALIVE_TIMEOUT),
-            Toward::Leader => (KEEP_ALIVE_EVERY / 2, KEEP_ALIVE_TIMEOUT / 2),
-        }
-    }
-}
+/// Minimum interval between dials of the same leader. Member names don't resolve outside their Kubernetes cluster.
+const SAME_LEADER_INTERVAL: Duration = Duration::from_secs(60);
+/// Minimum interval between dials of different leaders, since hints can flap during an election. It also delays the
+/// first dial, so a short-lived client never resolves the name.
+const NEW_LEADER_INTERVAL: Duration = Duration::from_millis(500);
+/// Jitter before dialing, which spares a new leader a thundering herd.
+const JITTER_MS_MAX: u64 = 500;
 
 #[derive(Debug, Default)]
-pub(crate) struct Direct(Mutex<Option<Tried>>);
+pub(crate) struct LeaderConnection(Mutex<Option<LastDial>>);
 
 #[derive(Debug)]
-struct Tried {
+struct LastDial {
     leader: String,
     at: Instant,
-    /// The connection to the leader; `None` once the leader has refused a call or was lost.
-    line: Option<Arc<Line>>,
+    /// `None` once a call to the leader has failed over.
+    connection: Option<Arc<Connection>>,
 }
 
-impl Tried {
-    fn open(&self) -> Option<&Arc<Line>> {
-        self.line.as_ref().filter(|line| line.is_open())
+impl LastDial {
+    fn established(&self) -> Option<&Arc<Connection>> {
+        self.connection.as_ref().filter(|it| it.is_established())
     }
 }
 
-impl Direct {
-    /// Returns the connection to the leader, if it is open.
-    pub fn line(&self) -> Option<Arc<Line>> {
-        locked(&self.0).as_ref()?.open().cloned()
+impl LeaderConnection {
+    /// Returns the connection if it is established.
+    pub fn get(&self) -> Option<Arc<Connection>> {
+        locked(&self.0).as_ref()?.established().cloned()
     }
 
-    /// Sends further calls to the addresses of the store, because the leader has refused one or was lost.
-    pub fn leave(&self, left: &Arc<Line>) {
-        if let Some(tried) = &mut *locked(&self.0) {
-            tried.line = tried.line.take().filter(|line| !Arc::ptr_eq(line, left));
+    /// Falls back to the configured endpoints, unless `failed` has already been replaced.
+    pub fn discard(&self, failed: &Arc<Connection>) {
+        if let Some(last) = &mut *locked(&self.0) {
+            last.connection.take_if(|it| Arc::ptr_eq(it, failed));
         }
     }
 
-    /// Begins to connect to the leader. Until that has worked, calls go to the addresses of the store. `beside` is the
-    /// line to one of them.
-    pub fn turn_to(&self, leader: String, beside: &Line, latest: &Latest) {
-        let mut tried = locked(&self.0);
-        let before = tried.get_or_insert_with(|| Tried {
+    /// Dials the leader in the background, with the port and TLS settings of `template`.
+    pub fn dial(&self, leader: String, template: &Connection, view: &ClusterView) {
+        let mut last = locked(&self.0);
+        let last = last.get_or_insert_with(|| LastDial {
             leader: String::new(),
             at: Instant::now(),
-            line: None,
+            connection: None,
         });
-        let is_same = before.leader == leader;
-        let rest = if is_same {
-            SAME_AGAIN_AFTER
-        } else {
-            OTHER_AFTER
+        let is_same = last.leader == leader;
+        let interval = match is_same {
+            true => SAME_LEADER_INTERVAL,
+            false => NEW_LEADER_INTERVAL,
         };
-        if (is_same && before.open().is_some()) || before.at.elapsed() < rest {
+        if (is_same && last.established().is_some()) || last.at.elapsed() < interval {
             return;
         }
-        let line = Arc::new(beside.to_leader(&leader));
-        line.open_after(Duration::from_millis(fastrand::u64(..PAUSE_MS_MAX)), latest);
-        *before = Tried {
+        let connection = Arc::new(template.to_leader(&leader));
+        connection.open_after(Duration::from_millis(fastrand::u64(..JITTER_MS_MAX)), view);
+        *last = LastDial {
             leader,
             at: Instant::now(),
-            line: Some(line),
+            connection: Some(connection),
         };
     }
 }

@@ -1,4 +1,4 @@
-//! Finds out whether a store can be reached at all, before a person waits for the retries of a call.
+//! A connectivity check, so that an interactive command can fail fast instead of retrying until its deadline.
 
 use std::time::Duration;
 
@@ -6,70 +6,68 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::target::{Target, no_address, targets};
 use crate::endpoints::Endpoints;
-use crate::line::{Way, ways};
 use crate::tls::{ConnectError, unreachable};
 
-/// Pause before the next try.
-const PAUSE: Duration = Duration::from_millis(100);
-/// The first bytes of an HTTP/2 client: the preface and an empty SETTINGS frame. A server answers with a frame.
-const FIRST_WORDS: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
-/// The first byte of a frame of HTTP/2, and that of a TLS alert.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// The HTTP/2 client preface and an empty SETTINGS frame, to which a server responds with a frame.
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+/// The first byte of a short HTTP/2 frame, and of a TLS alert.
 const FRAME: u8 = 0;
 const TLS_ALERT: u8 = 21;
 
 impl Endpoints {
-    /// Returns once a member can be reached. If none can for as long as `patience`, returns the reason.
-    pub async fn reach(&self, patience: Duration) -> Result<(), ConnectError> {
-        let deadline = Instant::now() + patience;
-        let mut tries = JoinSet::new();
-        for way in ways(self)? {
-            tries.spawn(reach(way, deadline));
+    /// Returns as soon as any address accepts a connection, or with the last error after `timeout`.
+    pub async fn reach(&self, timeout: Duration) -> Result<(), ConnectError> {
+        let deadline = Instant::now() + timeout;
+        let mut probes = JoinSet::new();
+        for target in targets(self)? {
+            probes.spawn(probe_until(target, deadline));
         }
-        let mut refused = ConnectError::Settings("no address is given".to_owned());
-        while let Some(tried) = tries.join_next().await {
-            match tried {
+        let mut last_error = no_address();
+        while let Some(result) = probes.join_next().await {
+            match result {
                 Ok(Ok(())) => return Ok(()),
-                Ok(Err(error)) => refused = error,
-                Err(error) => refused = ConnectError::Settings(error.to_string()),
+                Ok(Err(error)) => last_error = error,
+                Err(error) => last_error = ConnectError::Settings(error.to_string()),
             }
         }
-        Err(refused)
+        Err(last_error)
     }
 }
 
-/// Tries one address until it can be reached, or until `deadline`.
-async fn reach(way: Way, deadline: Instant) -> Result<(), ConnectError> {
-    let mut refused = unreachable(&way.address, "no answer");
+async fn probe_until(target: Target, deadline: Instant) -> Result<(), ConnectError> {
+    let mut last_error = unreachable(&target.address, "no response");
     loop {
-        match timeout_at(deadline, greet(&way)).await {
+        match timeout_at(deadline, probe(&target)).await {
             Ok(Ok(())) => return Ok(()),
-            Ok(Err(error)) => refused = error,
-            Err(_) => return Err(refused),
+            Ok(Err(error)) => last_error = error,
+            Err(_) => return Err(last_error),
         }
-        if Instant::now() + PAUSE >= deadline {
-            return Err(refused);
+        if Instant::now() + RETRY_INTERVAL >= deadline {
+            return Err(last_error);
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_INTERVAL).await;
     }
 }
 
-/// Connects. Without TLS, also checks that the other side speaks HTTP/2.
-async fn greet(way: &Way) -> Result<(), ConnectError> {
-    let mut socket = way.clone().dial().await?;
-    if way.tls.is_some() {
+/// Connects. Without TLS, also checks that the server speaks HTTP/2.
+async fn probe(target: &Target) -> Result<(), ConnectError> {
+    let mut socket = target.clone().dial().await?;
+    if target.tls.is_some() {
         return Ok(());
     }
     let mut first = [0];
-    let answered = match socket.write_all(FIRST_WORDS).await {
+    let read = match socket.write_all(PREFACE).await {
         Ok(()) => socket.read_exact(&mut first).await.map(drop),
         Err(error) => Err(error),
     };
-    let reason = match (answered, first) {
+    let reason = match (read, first) {
         (Ok(()), [FRAME]) => return Ok(()),
         (Ok(()), [TLS_ALERT]) => "it expects TLS",
-        (Ok(()), _) => "it is no store",
-        (Err(_), _) => "it closes the connection",
+        (Ok(()), _) => "it is not a TaskStore server",
+        (Err(_), _) => "it closed the connection",
     };
-    Err(unreachable(&way.address, reason))
+    Err(unreachable(&target.address, reason))
 }

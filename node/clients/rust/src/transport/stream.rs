@@ -1,12 +1,12 @@
-//! The stream that carries the calls of a client to one member.
+//! Multiplexes a client's calls to one member over a `Calls` stream.
 //!
 //! ```text
-//! callers ─ orders ─▶ one task: connection, stream ─▶ member
-//!         ◀─ answers ─┘
+//! callers ── commands ─▶ driver task: connection, stream ─▶ member
+//!         ◀─ responses ──┘
 //! ```
 //!
-//! The stream's task owns the connection for its whole life. Calls that are made at the same time leave in one write.
-//! When the connection ends, each caller learns whether its call may have been done.
+//! The driver owns the connection, and coalesces concurrent calls into one write. When the connection ends, each caller
+//! learns whether its call may have taken effect.
 
 use std::collections::{HashMap, VecDeque};
 use std::future::{Future, poll_fn};
@@ -26,309 +26,333 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
-use crate::direct::Toward;
+use super::cluster_view::ClusterView;
+use super::target::{
+    CONNECTION_WINDOW_BYTES, KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT, RESPONSE_BYTES_MAX, Socket,
+    WINDOW_BYTES,
+};
+use super::token::Token;
 use crate::error::CallError;
 use crate::frames::{CALLS_MAX, Frames, PATH, put};
-use crate::incarnation::Latest;
-use crate::line::{ANSWER_BYTES_MAX, CONNECTION_WINDOW_BYTES, Duplex, WINDOW_BYTES};
 use crate::quiet::until_quiet;
 use crate::tls::ConnectError;
-use crate::token::Token;
 use crate::v1::{CallAnswer, CallRequest};
 
-/// Further calls are held back while this many bytes wait for the member to take them.
-const WAITING_BYTES_MAX: usize = 1 << 20;
+/// Backpressure: calls stay queued while this many bytes are waiting to be written.
+const WRITE_BUFFER_BYTES_MAX: usize = 1 << 20;
 const FRAME_BYTES_MAX: u32 = 128 << 10;
-/// Bytes of one message: an answer, with the number of its call.
-const MESSAGE_BYTES_MAX: usize = ANSWER_BYTES_MAX + (1 << 10);
-/// How long the member has to agree to the stream. A proxy may hold a stream back until its end, and this stream has
-/// none.
-const AGREED_WITHIN: Duration = Duration::from_secs(3);
-/// How long an unused connection may take to close.
-const CLOSED_WITHIN: Duration = Duration::from_secs(1);
+/// The largest response plus its envelope.
+const MESSAGE_BYTES_MAX: usize = RESPONSE_BYTES_MAX + (1 << 10);
+/// Timeout for the response headers. A buffering proxy would hold the stream back until it ends, which is never.
+const ESTABLISH_TIMEOUT: Duration = Duration::from_secs(3);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Why a call got no answer.
+/// How the client found the member.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Route {
+    Endpoint,
+    /// Through another member's leader hint.
+    Leader,
+}
+
+impl Route {
+    /// Returns the keepalive interval and timeout. Calls to a dead leader should fail over as soon as possible.
+    fn keep_alive(self) -> (Duration, Duration) {
+        match self {
+            Route::Endpoint => (KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT),
+            Route::Leader => (KEEP_ALIVE_INTERVAL / 2, KEEP_ALIVE_TIMEOUT / 2),
+        }
+    }
+}
+
 #[derive(Debug)]
-pub(crate) enum Failed {
-    /// The stream has ended before it took the call. Another one can be opened.
-    Over,
-    /// The member serves no streams.
-    NoStreams {
-        may_be_done: bool,
+pub(super) enum StreamError {
+    /// The stream closed before it accepted the call, which can be sent on a new one.
+    Closed,
+    /// The member, or a proxy, does not support the stream.
+    Unsupported {
+        is_outcome_unknown: bool,
     },
     Call(CallError),
 }
 
-type Answer = Result<Bytes, Failed>;
-type Dialled = Result<Box<dyn Duplex>, ConnectError>;
-type Connection = client::Connection<Box<dyn Duplex>>;
+type CallResult = Result<Bytes, StreamError>;
+type DialResult = Result<Box<dyn Socket>, ConnectError>;
+type H2Connection = client::Connection<Box<dyn Socket>>;
 
-pub(crate) struct Stream {
-    orders: mpsc::UnboundedSender<Order>,
+pub(super) struct Stream {
+    commands: mpsc::UnboundedSender<Command>,
     next_number: AtomicU64,
-    is_agreed: Arc<AtomicBool>,
+    is_established: Arc<AtomicBool>,
 }
 
-enum Order {
+enum Command {
     Call(Call),
-    GiveUp(u64),
+    Cancel(u64),
 }
 
 struct Call {
     number: u64,
     method: &'static str,
     request: Bytes,
-    until: Instant,
+    deadline: Instant,
     incarnation: u16,
     token: Option<Token>,
-    answer: oneshot::Sender<Answer>,
+    responder: oneshot::Sender<CallResult>,
 }
 
-/// Tells the member that nobody waits for the answer any more.
-struct GiveUpOnDrop<'a>(&'a Stream, u64);
+/// Cancels the call on the member when the caller stops waiting.
+struct CancelOnDrop<'a>(&'a Stream, u64);
 
-impl Drop for GiveUpOnDrop<'_> {
+impl Drop for CancelOnDrop<'_> {
     fn drop(&mut self) {
-        let GiveUpOnDrop(stream, number) = *self;
-        let _ = stream.orders.send(Order::GiveUp(number));
+        let CancelOnDrop(stream, number) = *self;
+        let _ = stream.commands.send(Command::Cancel(number));
     }
 }
 
 impl Stream {
-    /// Starts the task that dials, carries the calls, and ends with the connection or with the last caller.
-    pub fn open<D>(dial: D, origin: Uri, toward: Toward, latest: Latest) -> Stream
+    /// Spawns the driver, which runs until the connection ends or the `Stream` is dropped.
+    pub fn open<D>(dial: D, origin: Uri, route: Route, view: ClusterView) -> Stream
     where
-        D: Future<Output = Dialled> + Send + 'static,
+        D: Future<Output = DialResult> + Send + 'static,
     {
-        let (orders, coming) = mpsc::unbounded_channel();
-        let is_agreed = Arc::new(AtomicBool::new(false));
-        let carrier = Carrier {
-            toward,
-            orders: coming,
+        let (commands, receiver) = mpsc::unbounded_channel();
+        let is_established = Arc::new(AtomicBool::new(false));
+        let driver = Driver {
+            route,
+            commands: receiver,
             calls: Calls::default(),
-            latest,
-            is_agreed: is_agreed.clone(),
+            view,
+            is_established: is_established.clone(),
         };
-        tokio::spawn(until_quiet(carrier.run(dial, origin)));
+        tokio::spawn(until_quiet(driver.run(dial, origin)));
         Stream {
-            orders,
+            commands,
             next_number: AtomicU64::new(1),
-            is_agreed,
+            is_established,
         }
     }
 
-    pub fn is_over(&self) -> bool {
-        self.orders.is_closed()
+    pub fn is_closed(&self) -> bool {
+        self.commands.is_closed()
     }
 
-    /// Whether the member has agreed to the stream, and it has not ended since.
-    pub fn is_agreed(&self) -> bool {
-        self.is_agreed.load(Ordering::Relaxed) && !self.is_over()
+    /// Whether the member has accepted the stream and it is still open.
+    pub fn is_established(&self) -> bool {
+        self.is_established.load(Ordering::Relaxed) && !self.is_closed()
     }
 
-    /// Makes a call. Whoever drops this future gives it up.
+    /// Dropping the future cancels the call.
     pub async fn call(
         &self,
         method: &'static str,
         request: Bytes,
-        until: Instant,
+        deadline: Instant,
         incarnation: u16,
         token: Option<Token>,
-    ) -> Answer {
+    ) -> CallResult {
         let number = self.next_number.fetch_add(1, Ordering::Relaxed);
-        let (answer, answered) = oneshot::channel();
+        let (responder, receiver) = oneshot::channel();
         let call = Call {
             number,
             method,
             request,
-            until,
+            deadline,
             incarnation,
             token,
-            answer,
+            responder,
         };
-        if self.orders.send(Order::Call(call)).is_err() {
-            return Err(Failed::Over);
+        if self.commands.send(Command::Call(call)).is_err() {
+            return Err(StreamError::Closed);
         }
-        let guard = GiveUpOnDrop(self, number);
-        let answered = answered.await;
-        // An answered call need not be given up.
+        let guard = CancelOnDrop(self, number);
+        let result = receiver.await;
         std::mem::forget(guard);
-        answered.unwrap_or_else(|_| End::Lost("the client is stopping".to_owned()).answer())
+        result
+            .unwrap_or_else(|_| StreamEnd::Lost("the client is shutting down".to_owned()).result())
     }
 }
 
-/// How a stream has ended, for the calls that are without an answer.
-enum End {
-    /// The connection was lost, so the calls may have been done.
+/// How a stream ended, which determines the error of its outstanding calls.
+enum StreamEnd {
+    /// The connection was lost, so their outcome is unknown.
     Lost(String),
-    /// The member has not begun the calls.
-    NotBegun(String),
-    /// The member serves no streams, and has not begun the calls.
-    NoStreams,
-    /// The member has not agreed to the stream, but may have begun the calls.
-    NotAgreed,
-    Refused(Status),
-    /// No call waits, and nobody will make another one.
+    /// The member did not start them.
+    NotStarted(String),
+    /// The member does not support the stream, and did not start them.
+    Unsupported,
+    /// The stream was never established, but a proxy may have forwarded them.
+    NotEstablished,
+    Rejected(Status),
+    /// The `Stream` was dropped, and no call is outstanding.
     Unused,
 }
 
-impl End {
-    fn answer(&self) -> Answer {
+impl StreamEnd {
+    fn result(&self) -> CallResult {
         Err(match self {
-            End::Lost(reason) => {
-                let words = format!("the connection was lost: {reason}");
-                Failed::Call(CallError::lost(words))
+            StreamEnd::Lost(reason) => {
+                let message = format!("connection lost: {reason}");
+                StreamError::Call(CallError::connection_lost(message))
             }
-            End::NotBegun(reason) => Failed::Call(CallError::unsent(reason.clone())),
-            End::NoStreams => Failed::NoStreams { may_be_done: false },
-            End::NotAgreed => Failed::NoStreams { may_be_done: true },
-            End::Refused(status) => Failed::Call(status.clone().into()),
-            End::Unused => Failed::Over,
+            StreamEnd::NotStarted(reason) => StreamError::Call(CallError::unsent(reason.clone())),
+            StreamEnd::Unsupported => StreamError::Unsupported {
+                is_outcome_unknown: false,
+            },
+            StreamEnd::NotEstablished => StreamError::Unsupported {
+                is_outcome_unknown: true,
+            },
+            StreamEnd::Rejected(status) => StreamError::Call(status.clone().into()),
+            StreamEnd::Unused => StreamError::Closed,
         })
     }
 }
 
-impl From<h2::Error> for End {
-    fn from(error: h2::Error) -> End {
-        End::Lost(format!("connection error: {error}"))
+impl From<h2::Error> for StreamEnd {
+    fn from(error: h2::Error) -> StreamEnd {
+        StreamEnd::Lost(format!("connection error: {error}"))
     }
 }
 
 /// The task that owns the connection.
-struct Carrier {
-    toward: Toward,
-    orders: mpsc::UnboundedReceiver<Order>,
+struct Driver {
+    route: Route,
+    commands: mpsc::UnboundedReceiver<Command>,
     calls: Calls,
-    latest: Latest,
-    is_agreed: Arc<AtomicBool>,
+    view: ClusterView,
+    is_established: Arc<AtomicBool>,
 }
 
-impl Carrier {
-    async fn run(mut self, dial: impl Future<Output = Dialled>, origin: Uri) {
-        let (Ok(end) | Err(end)) = self.talk(dial.await, origin).await;
-        self.orders.close();
-        for (_, answer) in self.calls.sent.drain() {
-            let _ = answer.send(end.answer());
+impl Driver {
+    async fn run(mut self, dial: impl Future<Output = DialResult>, origin: Uri) {
+        let (Ok(end) | Err(end)) = self.drive(dial.await, origin).await;
+        self.commands.close();
+        for (_, responder) in self.calls.in_flight.drain() {
+            let _ = responder.send(end.result());
         }
-        // The remaining calls have not left the client.
+        // The remaining calls were never sent.
         let end = match end {
-            End::Lost(reason) => End::NotBegun(reason),
-            End::NotAgreed => End::NoStreams,
+            StreamEnd::Lost(reason) => StreamEnd::NotStarted(reason),
+            StreamEnd::NotEstablished => StreamEnd::Unsupported,
             end => end,
         };
-        // An order that is being sent at this moment would escape `try_recv`, and its caller would wait in vain.
-        while let Some(order) = self.orders.recv().await {
-            self.calls.take(order);
+        // `try_recv` could miss a command that is being sent concurrently, and leave its caller hanging.
+        while let Some(command) = self.commands.recv().await {
+            self.calls.accept(command);
         }
-        for call in self.calls.waiting {
-            let _ = call.answer.send(end.answer());
+        for call in self.calls.queued {
+            let _ = call.responder.send(end.result());
         }
     }
 
-    /// Carries calls until the connection ends or nobody needs it. Both `Ok` and `Err` say how the stream ended.
-    async fn talk(&mut self, socket: Dialled, origin: Uri) -> Result<End, End> {
-        let socket = socket.map_err(|error| End::NotBegun(error.to_string()))?;
-        let (orders, calls, latest) = (&mut self.orders, &mut self.calls, &self.latest);
+    /// Runs until the connection ends or is no longer needed. Both `Ok` and `Err` say how the stream ended.
+    async fn drive(&mut self, socket: DialResult, origin: Uri) -> Result<StreamEnd, StreamEnd> {
+        let socket = socket.map_err(|error| StreamEnd::NotStarted(error.to_string()))?;
+        let (commands, calls, view) = (&mut self.commands, &mut self.calls, &self.view);
         let mut builder = client::Builder::new();
         builder
             .initial_window_size(WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .max_frame_size(FRAME_BYTES_MAX)
             .enable_push(false);
-        let (mut to, mut connection) = builder.handshake::<_, Bytes>(socket).await?;
-        let mut pings = connection.ping_pong().expect("this is its only use");
+        let (mut sender, mut connection) = builder.handshake::<_, Bytes>(socket).await?;
+        let mut pings = connection.ping_pong().expect("taken only once");
         let mut connection = Some(connection);
-        let mut opening = opening(origin);
-        latest.tell(opening.headers_mut());
-        let (mut response, mut send) = to.send_request(opening, false)?;
-        // The connection closes once the stream is dropped, too.
-        drop(to);
+        let mut request = stream_request(origin);
+        view.write_incarnation(request.headers_mut());
+        let (mut response, mut send) = sender.send_request(request, false)?;
+        // Without this handle, the connection closes when the stream is dropped.
+        drop(sender);
         let mut receive: Option<RecvStream> = None;
         let mut frames = Frames::new(MESSAGE_BYTES_MAX);
-        let (mut out, mut is_wanted) = (BytesMut::new(), true);
+        let (mut out, mut has_callers) = (BytesMut::new(), true);
         let opened = Instant::now();
-        // When the member was last heard, and whether it owes an answer to a ping.
-        let (mut heard, mut is_pinged) = (opened, false);
-        let (ping_after, pong_within) = self.toward.keep_alive();
-        let mut silence = pin!(sleep(ping_after));
-        // The number of calls that were under way together when the last answer came.
-        let mut together = 0;
-        // Why the connection has ended. Answers that came before are still to be read.
-        let mut lost: Option<End> = None;
+        let (mut last_received, mut is_awaiting_pong) = (opened, false);
+        let (ping_after, pong_within) = self.route.keep_alive();
+        let mut keep_alive = pin!(sleep(ping_after));
+        // Calls in flight when the last response arrived.
+        let mut concurrency = 0;
+        // Set when the connection ends. Responses that arrived earlier must still be read.
+        let mut lost: Option<StreamEnd> = None;
         loop {
             tokio::select! {
                 biased;
-                order = orders.recv(), if is_wanted && lost.is_none() => {
-                    if together.max(calls.sent.len()) > 1 {
-                        // Callers that were answered at the same moment are about to make their next call.
+                command = commands.recv(), if has_callers && lost.is_none() => {
+                    if concurrency.max(calls.in_flight.len()) > 1 {
+                        // Other callers just got responses too. Let them queue their next calls into this write.
                         yield_now().await;
                     }
-                    match order {
-                        Some(order) => calls.take(order),
-                        None => is_wanted = false,
+                    match command {
+                        Some(command) => calls.accept(command),
+                        None => has_callers = false,
                     }
-                    while let Ok(order) = orders.try_recv() {
-                        calls.take(order);
+                    while let Ok(command) = commands.try_recv() {
+                        calls.accept(command);
                     }
                 }
-                end = ended(&mut connection), if connection.is_some() => lost = Some(end),
-                room = poll_fn(|cx| send.poll_capacity(cx)), if !out.is_empty() => {
-                    if !matches!(room, Some(Ok(_))) {
+                end = poll_until_closed(&mut connection), if connection.is_some() => lost = Some(end),
+                capacity = poll_fn(|cx| send.poll_capacity(cx)), if !out.is_empty() => {
+                    if !matches!(capacity, Some(Ok(_))) {
                         out.clear();
                     }
                 }
-                answered = &mut response, if receive.is_none() => {
-                    let answered = answered.map_err(|error| lost.take().unwrap_or(error.into()))?;
-                    receive = Some(agreed(answered, self.toward, latest)?);
-                    self.is_agreed.store(true, Ordering::Relaxed);
-                    heard = Instant::now();
+                headers = &mut response, if receive.is_none() => {
+                    let headers = headers.map_err(|error| lost.take().unwrap_or(error.into()))?;
+                    receive = Some(check_response(headers, self.route, view)?);
+                    self.is_established.store(true, Ordering::Relaxed);
+                    last_received = Instant::now();
                 }
-                piece = data(&mut receive), if receive.is_some() => {
-                    let Some(piece) = piece else {
-                        let trailers = receive.take().expect("it has just ended").trailers().await?;
-                        return Ok(over(trailers));
+                chunk = next_chunk(&mut receive), if receive.is_some() => {
+                    let Some(chunk) = chunk else {
+                        let trailers = receive.take().expect("the body just ended").trailers().await?;
+                        return Ok(end_from_trailers(trailers));
                     };
-                    heard = Instant::now();
-                    together = calls.sent.len();
-                    frames.push(piece.map_err(|error| lost.take().unwrap_or(error.into()))?);
-                    while let Some(mut answer) =
-                        frames.message::<CallAnswer>().map_err(|error| End::Lost(error.to_string()))?
+                    last_received = Instant::now();
+                    concurrency = calls.in_flight.len();
+                    frames.push(chunk.map_err(|error| lost.take().unwrap_or(error.into()))?);
+                    while let Some(mut reply) =
+                        frames.message::<CallAnswer>().map_err(|error| StreamEnd::Lost(error.to_string()))?
                     {
-                        if !answer.leader.is_empty() {
-                            latest.hear_leader(std::mem::take(&mut answer.leader));
+                        if !reply.leader.is_empty() {
+                            view.set_leader_hint(std::mem::take(&mut reply.leader));
                         }
-                        calls.answer(answer);
+                        calls.complete(reply);
                     }
                 }
-                ponged = poll_fn(|cx| pings.poll_pong(cx)), if is_pinged => {
-                    ponged?;
-                    (is_pinged, heard) = (false, Instant::now());
+                pong = poll_fn(|cx| pings.poll_pong(cx)), if is_awaiting_pong => {
+                    pong?;
+                    (is_awaiting_pong, last_received) = (false, Instant::now());
                 }
-                () = &mut silence, if !calls.sent.is_empty() => {
+                () = &mut keep_alive, if !calls.in_flight.is_empty() => {
                     let now = Instant::now();
-                    if receive.is_none() && now - opened >= AGREED_WITHIN {
-                        return Err(End::NotAgreed);
+                    if receive.is_none() && now - opened >= ESTABLISH_TIMEOUT {
+                        return Err(StreamEnd::NotEstablished);
                     }
-                    let next = match (heard + ping_after > now, is_pinged) {
-                        (true, _) => heard + ping_after,
-                        (false, true) => return Err(End::Lost("the member is silent".to_owned())),
+                    let next = match (last_received + ping_after > now, is_awaiting_pong) {
+                        (true, _) => last_received + ping_after,
+                        (false, true) => return Err(StreamEnd::Lost("keepalive timed out".to_owned())),
                         (false, false) => {
                             pings.send_ping(Ping::opaque())?;
-                            is_pinged = true;
+                            is_awaiting_pong = true;
                             now + pong_within
                         }
                     };
-                    silence.as_mut().reset(next);
+                    keep_alive.as_mut().reset(next);
                 }
             }
-            calls.pack(&mut out);
-            push(&mut out, &mut send);
-            if !is_wanted && calls.sent.is_empty() && calls.waiting.is_empty() && out.is_empty() {
+            calls.encode(&mut out);
+            flush(&mut out, &mut send);
+            if !has_callers
+                && calls.in_flight.is_empty()
+                && calls.queued.is_empty()
+                && out.is_empty()
+            {
                 drop((response, send, receive));
                 if let Some(connection) = connection {
-                    let _ = timeout(CLOSED_WITHIN, connection).await;
+                    let _ = timeout(CLOSE_TIMEOUT, connection).await;
                 }
-                return Ok(End::Unused);
+                return Ok(StreamEnd::Unused);
             }
         }
     }
@@ -337,156 +361,160 @@ impl Carrier {
 /// The calls of one stream.
 #[derive(Default)]
 struct Calls {
-    /// Calls that the member may have begun.
-    sent: HashMap<u64, oneshot::Sender<Answer>>,
-    waiting: VecDeque<Call>,
-    given_up: Vec<u64>,
-    /// The token that the member knows for this stream.
+    /// Calls that the member may have started.
+    in_flight: HashMap<u64, oneshot::Sender<CallResult>>,
+    queued: VecDeque<Call>,
+    cancelled: Vec<u64>,
+    /// The token last sent on this stream.
     token: Option<Token>,
 }
 
 impl Calls {
-    fn take(&mut self, order: Order) {
-        match order {
-            Order::Call(call) => self.waiting.push_back(call),
-            Order::GiveUp(number) if self.sent.remove(&number).is_some() => {
-                self.given_up.push(number)
+    fn accept(&mut self, command: Command) {
+        match command {
+            Command::Call(call) => self.queued.push_back(call),
+            Command::Cancel(number) if self.in_flight.remove(&number).is_some() => {
+                self.cancelled.push(number)
             }
-            Order::GiveUp(number) => self.waiting.retain(|call| call.number != number),
+            Command::Cancel(number) => self.queued.retain(|call| call.number != number),
         }
     }
 
-    /// Puts the calls that may go out now behind the bytes that wait.
-    fn pack(&mut self, out: &mut BytesMut) {
-        for number in self.given_up.drain(..) {
-            let give_up = CallRequest {
+    /// Appends cancellations, and as many queued calls as the limits allow.
+    fn encode(&mut self, out: &mut BytesMut) {
+        for number in self.cancelled.drain(..) {
+            let cancel = CallRequest {
                 number,
                 ..CallRequest::default()
             };
-            put(&give_up, out);
+            put(&cancel, out);
         }
-        if self.waiting.is_empty() {
+        if self.queued.is_empty() {
             return;
         }
         let now = Instant::now();
-        while self.sent.len() < CALLS_MAX
-            && out.len() < WAITING_BYTES_MAX
-            && let Some(call) = self.waiting.pop_front()
+        while self.in_flight.len() < CALLS_MAX
+            && out.len() < WRITE_BUFFER_BYTES_MAX
+            && let Some(call) = self.queued.pop_front()
         {
             let is_new = call.token.is_some() && call.token != self.token;
             if is_new {
                 self.token.clone_from(&call.token);
             }
             let token = call.token.filter(|_| is_new);
-            let left = call.until.saturating_duration_since(now);
+            let remaining = call.deadline.saturating_duration_since(now);
             let request = CallRequest {
                 number: call.number,
                 method: call.method.to_owned(),
-                timeout_ms: (left.as_millis() as u64).max(1),
+                timeout_ms: (remaining.as_millis() as u64).max(1),
                 incarnation: call.incarnation.into(),
                 request: call.request,
                 token: token.map_or_else(String::new, |token| token.to_string()),
             };
             put(&request, out);
-            self.sent.insert(call.number, call.answer);
+            self.in_flight.insert(call.number, call.responder);
         }
     }
 
-    fn answer(&mut self, answered: CallAnswer) {
-        let Some(answer) = self.sent.remove(&answered.number) else {
+    fn complete(&mut self, reply: CallAnswer) {
+        let Some(responder) = self.in_flight.remove(&reply.number) else {
             return;
         };
-        let _ = answer.send(match answered.error.is_empty() {
-            true => Ok(answered.answer),
-            false => Err(Failed::Call(refusal(answered.error).into())),
+        let _ = responder.send(match reply.error.is_empty() {
+            true => Ok(reply.answer),
+            false => Err(StreamError::Call(decode_status(reply.error).into())),
         });
     }
 }
 
-/// Reads an encoded `google.rpc.Status`.
-fn refusal(error: Bytes) -> Status {
+/// Decodes a `google.rpc.Status`.
+fn decode_status(error: Bytes) -> Status {
     match tonic_types::Status::decode(error.clone()) {
         Ok(status) => Status::with_details(status.code.into(), status.message, error),
-        Err(malformed) => Status::internal(format!("the error cannot be decoded: {malformed}")),
+        Err(malformed) => Status::internal(format!("invalid error status: {malformed}")),
     }
 }
 
-/// Moves bytes until the connection ends, and then drops it. After a failed write, only the drop ends its stream.
-async fn ended(open: &mut Option<Connection>) -> End {
+/// Polls the connection until it ends, and then drops it. After a failed write, only the drop ends its stream.
+async fn poll_until_closed(open: &mut Option<H2Connection>) -> StreamEnd {
     let end = match open {
         Some(connection) => connection.await,
         None => Ok(()),
     };
     *open = None;
     match end {
-        Ok(()) => End::Lost("connection closed by the member".to_owned()),
+        Ok(()) => StreamEnd::Lost("connection closed by the member".to_owned()),
         Err(error) => error.into(),
     }
 }
 
-fn opening(origin: Uri) -> Request<()> {
-    let mut place = origin.into_parts();
-    place.path_and_query = Some(PathAndQuery::from_static(PATH));
-    let request = Request::post(Uri::from_parts(place).expect("only the path is another one"))
+fn stream_request(origin: Uri) -> Request<()> {
+    let mut parts = origin.into_parts();
+    parts.path_and_query = Some(PathAndQuery::from_static(PATH));
+    let request = Request::post(Uri::from_parts(parts).expect("only the path changed"))
         .version(Version::HTTP_2)
         .header(CONTENT_TYPE, "application/grpc")
         .header(TE, "trailers")
         .body(());
-    request.expect("these are valid headers")
+    request.expect("the headers are valid")
 }
 
-/// Returns the member's side of the stream, if it agrees to one.
-fn agreed(
+/// Returns the response body if the member accepted the stream.
+fn check_response(
     response: Response<RecvStream>,
-    toward: Toward,
-    latest: &Latest,
-) -> Result<RecvStream, End> {
+    route: Route,
+    view: &ClusterView,
+) -> Result<RecvStream, StreamEnd> {
     let (head, receive) = response.into_parts();
-    match toward {
-        Toward::Address => latest.hear_store(&head.headers),
-        // In another Kubernetes the name of the leader can be that of another store's member.
-        Toward::Leader if !latest.is_same_store(&head.headers) => return Err(End::NoStreams),
-        Toward::Leader => {}
+    match route {
+        Route::Endpoint => view.read_store_id(&head.headers),
+        // In another Kubernetes cluster, the leader's name may resolve to a member of a different store.
+        Route::Leader if !view.is_same_store(&head.headers) => return Err(StreamEnd::Unsupported),
+        Route::Leader => {}
     }
-    latest.hear_headers(&head.headers);
+    view.read_incarnation(&head.headers);
     match (head.status, Status::from_header_map(&head.headers)) {
         (StatusCode::OK, None) => Ok(receive),
-        (_, Some(status)) if status.code() != Code::Unimplemented => Err(End::Refused(status)),
-        // This answer comes from a proxy, which may have passed calls on before.
-        (status, None) if status.is_server_error() => Err(End::NotAgreed),
-        _ => Err(End::NoStreams),
+        (_, Some(status)) if status.code() != Code::Unimplemented => {
+            Err(StreamEnd::Rejected(status))
+        }
+        // This response comes from a proxy, which may already have forwarded calls.
+        (status, None) if status.is_server_error() => Err(StreamEnd::NotEstablished),
+        _ => Err(StreamEnd::Unsupported),
     }
 }
 
-async fn data(receive: &mut Option<RecvStream>) -> Option<Result<Bytes, h2::Error>> {
+async fn next_chunk(receive: &mut Option<RecvStream>) -> Option<Result<Bytes, h2::Error>> {
     let receive = receive.as_mut()?;
-    let piece = receive.data().await?;
-    Some(piece.and_then(|piece| {
-        receive.flow_control().release_capacity(piece.len())?;
-        Ok(piece)
+    let chunk = receive.data().await?;
+    Some(chunk.and_then(|chunk| {
+        receive.flow_control().release_capacity(chunk.len())?;
+        Ok(chunk)
     }))
 }
 
-/// Says what the end of the member's side means.
-fn over(trailers: Option<HeaderMap>) -> End {
+fn end_from_trailers(trailers: Option<HeaderMap>) -> StreamEnd {
     match trailers.as_ref().and_then(Status::from_header_map) {
         Some(status) if status.code() == Code::Ok => {
-            End::NotBegun("the member takes no more calls".to_owned())
+            StreamEnd::NotStarted("the member is no longer accepting calls".to_owned())
         }
-        Some(status) => End::Refused(status),
-        None => End::Lost("the member has ended the stream without a status".to_owned()),
+        Some(status) => StreamEnd::Rejected(status),
+        None => StreamEnd::Lost("the stream ended without a status".to_owned()),
     }
 }
 
-/// Hands over as many bytes as the member takes now. If it takes no more at all, it tells why on its own side of the
-/// stream, so the bytes are dropped.
-fn push(out: &mut BytesMut, send: &mut SendStream<Bytes>) {
+/// Sends as much as flow control allows. If the stream is closed, the bytes are dropped: the response side reports why.
+fn flush(out: &mut BytesMut, send: &mut SendStream<Bytes>) {
     if out.is_empty() {
         return;
     }
     send.reserve_capacity(out.len());
-    let room = send.capacity().min(out.len());
-    if room > 0 && send.send_data(out.split_to(room).freeze(), false).is_err() {
+    let capacity = send.capacity().min(out.len());
+    if capacity > 0
+        && send
+            .send_data(out.split_to(capacity).freeze(), false)
+            .is_err()
+    {
         out.clear();
     }
 }

@@ -1,4 +1,4 @@
-//! Tests what callers hear when the connection behind their stream ends.
+//! Tests the errors that callers get when the connection ends.
 
 use std::io;
 use std::pin::Pin;
@@ -9,11 +9,11 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use super::*;
 
 /// A connection that the member has closed: writes fail, but no read has noticed yet.
-struct Closed {
+struct ClosedSocket {
     writes_left: usize,
 }
 
-impl AsyncRead for Closed {
+impl AsyncRead for ClosedSocket {
     fn poll_read(
         self: Pin<&mut Self>,
         _: &mut Context<'_>,
@@ -23,7 +23,7 @@ impl AsyncRead for Closed {
     }
 }
 
-impl AsyncWrite for Closed {
+impl AsyncWrite for ClosedSocket {
     fn poll_write(
         mut self: Pin<&mut Self>,
         _: &mut Context<'_>,
@@ -46,15 +46,17 @@ impl AsyncWrite for Closed {
 }
 
 #[tokio::test]
-async fn a_failed_write_ends_a_call_before_the_member_counts_as_silent() {
+async fn a_write_error_fails_the_call_before_the_keepalive_timeout() {
     for writes_left in 0..3 {
         let origin = Uri::from_static("http://store/");
-        let dial = async move { Ok(Box::new(Closed { writes_left }) as Box<dyn Duplex>) };
-        let stream = Stream::open(dial, origin, Toward::Address, Latest::default());
-        let until = Instant::now() + Duration::from_secs(60);
-        let answer = stream.call("/a/method", Bytes::new(), until, 0, None).await;
-        let Err(Failed::Call(error)) = answer else {
-            panic!("{answer:?}");
+        let dial = async move { Ok(Box::new(ClosedSocket { writes_left }) as Box<dyn Socket>) };
+        let stream = Stream::open(dial, origin, Route::Endpoint, ClusterView::default());
+        let deadline = Instant::now() + Duration::from_secs(60);
+        let result = stream
+            .call("/a/method", Bytes::new(), deadline, 0, None)
+            .await;
+        let Err(StreamError::Call(error)) = result else {
+            panic!("{result:?}");
         };
         assert!(
             error.message.contains("broken pipe"),

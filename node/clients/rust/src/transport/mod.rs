@@ -1,0 +1,9 @@
+//! Sends one attempt of a call to one member. Retries and failover are in `client.rs`.
+
+pub(crate) mod cluster_view;
+pub(crate) mod connection;
+pub(crate) mod leader;
+mod probe;
+mod stream;
+mod target;
+pub(crate) mod token;
