@@ -1,0 +1,287 @@
+//! The client, with retries and failover between members.
+//!
+//! Every call is idempotent: a create by its task id, a claim by its claim id, a settle by its lease token and a
+//! transaction by its request id. The client generates missing ids before the first attempt, so it can safely retry an
+//! attempt whose outcome is unknown, on any member, until the deadline.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::endpoints::Endpoints;
+use crate::error::{CallError, RetryAction};
+use crate::method::{Method, Paged};
+use crate::records::transaction::ms;
+use crate::tls::ConnectError;
+use crate::transport::cluster_view::ClusterView;
+use crate::transport::connection::{Connection, connections};
+use crate::transport::leader::LeaderConnection;
+use crate::transport::token::TokenFile;
+use crate::v1;
+
+/// Default deadline of a call, including retries. Its `wait_ms` is added.
+pub const CALL_DEADLINE: Duration = Duration::from_secs(30);
+const DEADLINE_MAX: Duration = Duration::from_hours(365 * 24);
+/// Caps `wait_ms` for the deadline arithmetic. The store's own limit is far lower.
+const WAIT_MAX: Duration = Duration::from_hours(1);
+/// Maximum deadline of a transaction. The store remembers request ids for three minutes, so a later retry could be
+/// applied twice.
+const WRITE_DEADLINE_MAX: Duration = Duration::from_secs(60);
+/// Timeout of one attempt, after which the client fails over to another member.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+const BACKOFF_MIN: Duration = Duration::from_millis(20);
+const BACKOFF_MAX: Duration = Duration::from_millis(500);
+
+/// A client for one store. Clones are cheap and share their connections.
+#[derive(Debug, Clone)]
+pub struct TaskStoreClient {
+    members: Arc<Members>,
+    deadline: Duration,
+    token: TokenFile,
+}
+
+#[derive(Debug)]
+struct Members {
+    connections: Vec<Connection>,
+    current: AtomicUsize,
+    leader: LeaderConnection,
+    view: ClusterView,
+}
+
+impl TaskStoreClient {
+    /// Creates a client that connects lazily. Fails only if the settings are invalid.
+    pub fn connect(endpoints: &Endpoints) -> Result<TaskStoreClient, ConnectError> {
+        let members = Members {
+            connections: connections(endpoints)?,
+            current: AtomicUsize::new(0),
+            leader: LeaderConnection::default(),
+            view: ClusterView::default(),
+        };
+        Ok(TaskStoreClient {
+            members: Arc::new(members),
+            deadline: CALL_DEADLINE,
+            token: TokenFile::from_env(),
+        })
+    }
+
+    /// Sets the bearer token file, which is reloaded when it changes. Defaults to `TASKSTORE_TOKEN_FILE`, or else to
+    /// `/var/run/secrets/taskstore/token` if it exists. The token is sent only over TLS or to loopback.
+    pub fn with_token_file(self, path: impl Into<PathBuf>) -> TaskStoreClient {
+        let token = TokenFile::at(path.into());
+        TaskStoreClient { token, ..self }
+    }
+
+    /// Sets the deadline of each call, including retries but excluding its `wait_ms`. Capped at a year, and at a minute
+    /// for transactions.
+    pub fn with_deadline(self, deadline: Duration) -> TaskStoreClient {
+        let deadline = deadline.min(DEADLINE_MAX);
+        TaskStoreClient { deadline, ..self }
+    }
+
+    /// Returns the highest incarnation (cluster epoch) seen so far, or 0 before the first response. Members of an older
+    /// incarnation reject this client's calls.
+    pub fn incarnation(&self) -> u16 {
+        self.members.view.incarnation()
+    }
+
+    /// Restores a saved [`incarnation`](Self::incarnation), so that older members stay fenced off across restarts of
+    /// the application.
+    pub fn with_incarnation(self, incarnation: u16) -> TaskStoreClient {
+        self.members.view.raise_incarnation(incarnation);
+        self
+    }
+
+    /// Creates a task, with a generated id if it has none.
+    pub async fn create(
+        &self,
+        mut request: v1::CreateRequest,
+    ) -> Result<v1::CreateResponse, CallError> {
+        request.task.iter_mut().for_each(prepare_task);
+        self.call(request).await
+    }
+
+    /// Creates several tasks, generating missing ids. Each succeeds or fails on its own.
+    pub async fn create_batch(
+        &self,
+        mut request: v1::CreateBatchRequest,
+    ) -> Result<v1::CreateBatchResponse, CallError> {
+        request.tasks.iter_mut().for_each(prepare_task);
+        self.call(request).await
+    }
+
+    /// Leases available tasks. Long-polls for up to `wait_ms`; an empty response is not an error.
+    pub async fn claim(
+        &self,
+        mut request: v1::ClaimRequest,
+    ) -> Result<v1::ClaimResponse, CallError> {
+        ensure_id(&mut request.claim_id);
+        self.call(request).await
+    }
+
+    /// Runs a transaction. A conflict is not an error, but a response with `done: false`.
+    pub async fn write(
+        &self,
+        mut request: v1::WriteRequest,
+    ) -> Result<v1::WriteResponse, CallError> {
+        ensure_id(&mut request.request_id);
+        let deadline = self.deadline.min(WRITE_DEADLINE_MAX);
+        self.clone().with_deadline(deadline).call(request).await
+    }
+
+    /// Fetches every page of a list, and passes each to `read` as it arrives.
+    pub async fn pages<Q: Paged>(
+        &self,
+        mut request: Q,
+        mut read: impl FnMut(Q::Answer),
+    ) -> Result<(), CallError> {
+        loop {
+            let page = self.call(request.clone()).await?;
+            Q::next(&page).clone_into(request.page_token());
+            read(page);
+            if request.page_token().is_empty() {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Sends any request, with retries and failover, until it succeeds, fails permanently or reaches the deadline. Each
+    /// attempt gets what remains of `wait_ms`.
+    pub async fn call<Q: Method>(&self, mut request: Q) -> Result<Q::Answer, CallError> {
+        let wait = request.wait_ms().map_or(0, |wait_ms| *wait_ms);
+        let wait_end = Instant::now() + Duration::from_millis(wait).min(WAIT_MAX);
+        let deadline = wait_end + self.deadline;
+        let mut backoff = Backoff::new(self.members.connections.len());
+        let (mut last_error, mut is_outcome_unknown, mut is_token_reloaded) = (None, false, false);
+        loop {
+            let members = &*self.members;
+            let member = members.current.load(Ordering::Relaxed) % members.connections.len();
+            // Reads stay on the configured endpoints, so that follower reads don't all go to the leader.
+            let leader = members.leader.get().filter(|_| Q::CHANGES);
+            let connection = leader.as_deref().unwrap_or(&members.connections[member]);
+            let now = Instant::now();
+            let wait = wait_end.saturating_duration_since(now);
+            if let Some(wait_ms) = request.wait_ms() {
+                *wait_ms = ms(wait);
+            }
+            let remaining = deadline.saturating_duration_since(now);
+            let timeout = remaining.min(ATTEMPT_TIMEOUT + wait);
+            let response = connection.call(&request, timeout, self.token.read(), &members.view);
+            let error = match tokio::time::timeout(timeout, response).await {
+                Ok(Ok(response)) => {
+                    if let Some(host) = members.view.take_leader_hint() {
+                        members.leader.dial(host, connection, &members.view);
+                    }
+                    return Ok(response);
+                }
+                Ok(Err(error)) => {
+                    last_error = Some(error.message.clone());
+                    error
+                }
+                Err(_) => CallError::timed_out(last_error.as_deref()),
+            };
+            if error.reason() == "TOKEN_EXPIRED" && !is_token_reloaded {
+                self.token.invalidate();
+                is_token_reloaded = true;
+                continue;
+            }
+            is_outcome_unknown |= Q::CHANGES && error.may_have_applied();
+            if error.retry_action() == RetryAction::FailOver {
+                match &leader {
+                    Some(leader) => members.leader.discard(leader),
+                    None => members.fail_over(member, &error),
+                }
+            }
+            let delay = backoff.after(&error);
+            if error.retry_action() == RetryAction::Stop || Instant::now() + delay >= deadline {
+                return Err(match is_outcome_unknown {
+                    true => error.into_outcome_unknown(),
+                    false => error,
+                });
+            }
+            tokio::time::sleep(delay).await;
+        }
+    }
+}
+
+/// The retry delays of one call: none until every member has been tried, then exponential backoff with jitter.
+struct Backoff {
+    /// Immediate retries between two backoff delays.
+    immediate_max: usize,
+    immediate_left: usize,
+    next_delay: Duration,
+}
+
+impl Backoff {
+    fn new(members: usize) -> Backoff {
+        // Even a single address gets one immediate retry, since several members may be behind it.
+        let immediate_max = members.saturating_sub(1).max(1);
+        Backoff {
+            immediate_max,
+            immediate_left: immediate_max,
+            next_delay: BACKOFF_MIN,
+        }
+    }
+
+    /// An untried member may be ready, so failing over to it ignores the previous member's `retry_after`.
+    fn after(&mut self, error: &CallError) -> Duration {
+        if error.retry_action() == RetryAction::FailOver && self.immediate_left > 0 {
+            self.immediate_left -= 1;
+            return Duration::ZERO;
+        }
+        self.immediate_left = self.immediate_max;
+        let jittered = self.next_delay.mul_f64(0.5 + fastrand::f64());
+        self.next_delay = (self.next_delay * 2).min(BACKOFF_MAX);
+        let retry_after = error.retry_after.unwrap_or_default();
+        retry_after.min(BACKOFF_MAX).max(jittered)
+    }
+}
+
+impl Members {
+    /// Moves to the next member, unless a concurrent call already has.
+    fn fail_over(&self, member: usize, error: &CallError) {
+        if error.is_not_serving() {
+            self.connections[member].reconnect();
+        }
+        let next = (member + 1) % self.connections.len();
+        let _ = self
+            .current
+            .compare_exchange(member, next, Ordering::Relaxed, Ordering::Relaxed);
+    }
+}
+
+pub(crate) fn ensure_id(id: &mut String) {
+    if id.is_empty() {
+        *id = uuid::Uuid::now_v7().to_string();
+    }
+}
+
+fn prepare_task(task: &mut v1::NewTask) {
+    ensure_id(&mut task.id);
+    #[cfg(feature = "opentelemetry")]
+    crate::trace::inject(task);
+}
+
+#[cfg(test)]
+mod tests {
+    use tonic::Status;
+
+    use super::*;
+
+    #[test]
+    fn backoff_starts_after_every_member_was_tried() {
+        let mut not_ready = CallError::from(Status::unavailable("not ready"));
+        not_ready.retry_after = Some(Duration::from_millis(200));
+        for (members, immediate) in [(1, 1), (2, 1), (5, 4)] {
+            let mut backoff = Backoff::new(members);
+            for _ in 0..3 {
+                for _ in 0..immediate {
+                    assert_eq!(backoff.after(&not_ready), Duration::ZERO, "{members}");
+                }
+                assert!(backoff.after(&not_ready) >= Duration::from_millis(200));
+            }
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! Call errors, and which of them are retryable.
+
+use std::time::Duration;
+
+use tonic::{Code, Status};
+use tonic_types::StatusExt;
+
+/// A call failed permanently, or was still failing at its deadline.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("{}: {message}", self.reason())]
+pub struct CallError {
+    pub code: Code,
+    /// Empty for transport errors.
+    reason: String,
+    pub message: String,
+    /// Error details from `google.rpc.ErrorInfo`, such as the offending field, limit or id.
+    pub facts: Vec<(String, String)>,
+    pub retry_after: Option<Duration>,
+    /// No member started the request, so it had no effect.
+    is_unsent: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RetryAction {
+    Stop,
+    Retry,
+    FailOver,
+}
+
+impl CallError {
+    /// Returns the machine-readable reason, such as `LEASE_LOST`. For a transport error, describes the gRPC code.
+    pub fn reason(&self) -> &str {
+        if self.reason.is_empty() {
+            self.code.description()
+        } else {
+            &self.reason
+        }
+    }
+
+    /// Whether the lease is lost. The caller must then discard its result.
+    pub fn is_lease_lost(&self) -> bool {
+        self.reason == "LEASE_LOST" || self.reason == "TASK_NOT_FOUND"
+    }
+
+    /// Creates an error that originates in the client.
+    pub(crate) fn local(code: Code, reason: &str, message: String) -> CallError {
+        CallError {
+            code,
+            reason: reason.to_owned(),
+            message,
+            facts: Vec::new(),
+            retry_after: None,
+            is_unsent: false,
+        }
+    }
+
+    /// Includes the previous attempt's error, which is usually the root cause.
+    pub(crate) fn timed_out(previous: Option<&str>) -> CallError {
+        let previous = previous.map(|error| format!("; previous error: {error}"));
+        let message = "timed out waiting for a response".to_owned() + &previous.unwrap_or_default();
+        CallError::local(Code::DeadlineExceeded, "", message)
+    }
+
+    pub(crate) fn unsent(message: String) -> CallError {
+        CallError {
+            is_unsent: true,
+            ..CallError::connection_lost(message)
+        }
+    }
+
+    pub(crate) fn connection_lost(message: String) -> CallError {
+        CallError::local(Code::Unavailable, "", message)
+    }
+
+    /// Whether the attempt may have taken effect despite the error.
+    pub(crate) fn may_have_applied(&self) -> bool {
+        match self.reason.as_str() {
+            "OUTCOME_UNKNOWN" => true,
+            "" => !self.is_unsent && self.retry_action() != RetryAction::Stop,
+            _ => false,
+        }
+    }
+
+    /// For use when an earlier attempt may have taken effect. An error that only shows that the last attempt had no
+    /// effect becomes OUTCOME_UNKNOWN.
+    pub(crate) fn into_outcome_unknown(self) -> CallError {
+        let is_transient =
+            self.retry_action() != RetryAction::Stop || self.reason == "DISK_HIGH_WATER";
+        if !is_transient {
+            return self;
+        }
+        CallError {
+            code: Code::DeadlineExceeded,
+            reason: "OUTCOME_UNKNOWN".to_owned(),
+            message: format!(
+                "an earlier attempt may have taken effect; last error: {}",
+                self.message
+            ),
+            ..self
+        }
+    }
+
+    pub(crate) fn is_not_serving(&self) -> bool {
+        self.reason == "NOT_READY" || self.reason == "NO_LEADER"
+    }
+
+    pub(crate) fn retry_action(&self) -> RetryAction {
+        match (self.code, self.reason.as_str()) {
+            // This comes from the leader, and any other member would only forward to it.
+            (Code::DeadlineExceeded, "OUTCOME_UNKNOWN") => RetryAction::Retry,
+            (Code::Unavailable, _) | (_, "WRONG_INCARNATION") => RetryAction::FailOver,
+            // Temporary overload. The request had no effect.
+            (Code::ResourceExhausted, "QUOTA") if self.retry_after.is_some() => RetryAction::Retry,
+            // A transport error: the connection was lost, or the member is unresponsive.
+            (Code::Unknown | Code::Internal | Code::Cancelled | Code::DeadlineExceeded, "") => {
+                RetryAction::FailOver
+            }
+            _ => RetryAction::Stop,
+        }
+    }
+}
+
+impl From<Status> for CallError {
+    fn from(status: Status) -> CallError {
+        let details = status.get_error_details();
+        let (reason, facts) = match details.error_info() {
+            Some(info) => {
+                let mut facts: Vec<_> = info.metadata.clone().into_iter().collect();
+                facts.sort();
+                (info.reason.clone(), facts)
+            }
+            None => Default::default(),
+        };
+        let mut message = status.message().to_owned();
+        // tonic's message is only "transport error"; the cause is in the error's sources.
+        let mut source = std::error::Error::source(&status);
+        let mut is_unsent = false;
+        while let Some(error) = source {
+            is_unsent |= error.is::<tonic::ConnectError>();
+            let cause = error.to_string();
+            if !message.contains(&cause) {
+                message = format!("{message}: {cause}");
+            }
+            source = error.source();
+        }
+        CallError {
+            code: status.code(),
+            reason,
+            message,
+            facts,
+            retry_after: details.retry_info().and_then(|info| info.retry_delay),
+            is_unsent,
+        }
+    }
+}
