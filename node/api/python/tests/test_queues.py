@@ -1,10 +1,16 @@
 from __future__ import annotations
 
+import json
 from datetime import timedelta
+from typing import TYPE_CHECKING
 
 import pytest
 
 from taskstore import Create, Failure, NewTask, Store, StoreError, TaskNotFoundError
+from taskstore.attempts import Answer
+
+if TYPE_CHECKING:
+    from taskstore.attempts import Send
 
 
 def test_a_paused_queue_gives_no_tasks(store: Store) -> None:
@@ -70,3 +76,41 @@ def test_a_queue_is_deleted_with_its_tasks_only_on_request(store: Store) -> None
     assert store.queues() == []
     with pytest.raises(TaskNotFoundError):
         store.get("a")
+
+
+class InterruptedDeletes(Store):
+    """Replays delete responses. A real store needs millions of tasks to run into its deadline."""
+
+    def __init__(self, *responses: dict[str, object]) -> None:
+        super().__init__("127.0.0.1:1")
+        self.responses = list(responses)
+
+    def _send(self, send: Send) -> Answer:
+        assert send.method == "DELETE"
+        empty = {"queue": "mail", "paused": False, "rules": {"running_max": 0}, "stats": {"created_total": 9}}
+        return Answer(200, {}, json.dumps(empty | self.responses.pop(0)).encode())
+
+
+@pytest.mark.parametrize(
+    "state",
+    ["pending", "scheduled", "available", "running", "retryable", "completed", "discarded", "cancelled"],
+)
+def test_delete_queue_repeats_until_no_task_remains(state: str) -> None:
+    store = InterruptedDeletes({"stats": {state: 5}}, {"stats": {state: 2}}, {})
+    store.delete_queue("mail", with_tasks=True)
+    assert store.responses == []
+
+
+@pytest.mark.parametrize("leftover", [{"paused": True}, {"rules": {"running_max": 1}}])
+def test_delete_queue_repeats_until_the_settings_are_cleared(leftover: dict[str, object]) -> None:
+    store = InterruptedDeletes({**leftover, "stats": {"available": 1}}, leftover, {})
+    store.delete_queue("mail", with_tasks=True)
+    assert store.responses == []
+
+
+@pytest.mark.parametrize("remaining", [5, 6])
+def test_delete_queue_raises_when_it_makes_no_progress(remaining: int) -> None:
+    store = InterruptedDeletes({"stats": {"available": 5}}, {"stats": {"available": remaining}})
+    with pytest.raises(StoreError, match=f"queue mail was not deleted: {remaining} tasks remain") as raised:
+        store.delete_queue("mail", with_tasks=True)
+    assert (raised.value.reason, raised.value.facts) == ("WRONG_STATE", {"queue": "mail"})

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, cast
 from urllib.parse import quote
 
+from .errors import error_of
 from .messages import QueueRules as QueueRules  # noqa: TC001
 from .messages import QueueStats as QueueStats  # noqa: TC001
 from .requests import Call, Requests
@@ -17,6 +18,17 @@ if TYPE_CHECKING:
     from typing_extensions import Unpack
 
     from .attempts import Flow
+
+STATE_COUNTS = (
+    "pending",
+    "scheduled",
+    "available",
+    "running",
+    "retryable",
+    "completed",
+    "discarded",
+    "cancelled",
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -73,12 +85,24 @@ class QueueCalls(Requests):
 
     @Call
     def delete_queue(self, name: str, *, with_tasks: bool = False) -> Flow[None]:
-        """Delete a queue with its rules and finished tasks.
+        """Delete a queue, its settings and its finished tasks. `with_tasks` deletes unfinished tasks too.
 
-        Without `with_tasks`, the store refuses while the queue has other tasks.
+        A large queue takes several requests. Raise `StoreError` with the reason `WRONG_STATE` if the queue
+        has unfinished tasks and `with_tasks` is not set, or if the queue stops shrinking.
         """
         query = {"with_tasks": "true"} if with_tasks else {}
-        yield from self._delete(f"/queues/{quote(name, safe='')}", query)
+        previous = float("inf")
+        while True:
+            queue = yield from self._delete(f"/queues/{quote(name, safe='')}", query)
+            remaining = sum(queue["stats"].get(state, 0) for state in STATE_COUNTS)
+            # The store clears the settings last, so they can outlive the last task.
+            if not (remaining or queue["paused"] or any(queue["rules"].values())):
+                return
+            if remaining >= previous:
+                leftover = f"{remaining} tasks" if remaining else "its settings"
+                detail = f"queue {name} was not deleted: {leftover} remain; stop its producers and try again"
+                raise error_of("WRONG_STATE", detail, {"queue": name})
+            previous = remaining
 
     @Call
     def pause(self, queue: str) -> Flow[Queue]:
