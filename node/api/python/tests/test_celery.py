@@ -180,6 +180,17 @@ def test_a_message_that_is_put_back_comes_again_and_says_so(connection: Any) -> 
         again.ack()
 
 
+def test_a_rejected_message_is_dead_lettered_with_its_payload(connection: Any, store: Store) -> None:
+    with connection.SimpleQueue("orders") as queue:
+        queue.put({"apples": 2})
+        queue.get(timeout=PATIENCE).reject()
+        until(lambda: store.tasks("orders")[0].is_finished)
+        [task] = store.tasks("orders", full=True)
+        assert (task.state, task.error) == ("DISCARDED", "the consumer rejected the message")
+        store.run_now(task.id)
+        assert queue.get(timeout=PATIENCE).payload == {"apples": 2}
+
+
 def test_a_dropped_connection_keeps_only_the_tasks_that_run(
     member: Member, namespace: str, store: Store
 ) -> None:

@@ -239,7 +239,7 @@ class Channel(virtual.Channel):
         """Finish a message, or put it back, marked as one that was delivered before."""
         message = self._unsettled.get(delivery_tag)
         if not requeue:
-            self.inbox.complete(delivery_tag)
+            self.inbox.refuse(delivery_tag, "the consumer rejected the message")
         elif message is None:
             self.inbox.release(delivery_tag)
         else:
