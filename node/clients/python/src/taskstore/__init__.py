@@ -1,0 +1,94 @@
+"""Client and worker for TaskStore.
+
+```python
+from taskstore import Store, Task, Worker
+
+store = Store()
+worker = Worker(store)
+
+@worker.handler("mail")
+def send(task: Task) -> str:
+    return f"sent to {task.payload['to']}"
+
+if __name__ == "__main__":
+    store.create("mail", {"to": "ada@example.com"})
+    worker.run()
+```
+"""
+
+from .client.queues import ListedQueue, Queue, QueueRules, QueueStats
+from .client.records import (
+    Acquire,
+    Add,
+    Change,
+    Create,
+    Delete,
+    Lease,
+    Position,
+    Put,
+    Record,
+    Settle,
+    Unchanged,
+    Written,
+)
+from .client.schedules import Schedule
+from .client.store import AsyncStore, Store
+from .errors import (
+    BatchError,
+    ConflictError,
+    DuplicateError,
+    LeaseLostError,
+    NotAllowedError,
+    OutcomeUnknownError,
+    ScheduleNotFoundError,
+    StoreError,
+    StoreFullError,
+    TaskFailedError,
+    TaskNotFoundError,
+    UnavailableError,
+)
+from .task import Complete, Created, FailedAttempt, Failure, NewTask, Release, ScheduleOptions, Task
+from .worker import Worker
+
+__all__ = [
+    "Acquire",
+    "Add",
+    "AsyncStore",
+    "BatchError",
+    "Change",
+    "Complete",
+    "ConflictError",
+    "Create",
+    "Created",
+    "Delete",
+    "DuplicateError",
+    "FailedAttempt",
+    "Failure",
+    "Lease",
+    "LeaseLostError",
+    "ListedQueue",
+    "NewTask",
+    "NotAllowedError",
+    "OutcomeUnknownError",
+    "Position",
+    "Put",
+    "Queue",
+    "QueueRules",
+    "QueueStats",
+    "Record",
+    "Release",
+    "Schedule",
+    "ScheduleNotFoundError",
+    "ScheduleOptions",
+    "Settle",
+    "Store",
+    "StoreError",
+    "StoreFullError",
+    "Task",
+    "TaskFailedError",
+    "TaskNotFoundError",
+    "UnavailableError",
+    "Unchanged",
+    "Worker",
+    "Written",
+]

@@ -1,0 +1,290 @@
+"""A channel: publishes messages as tasks of the store, and consumes them with an inbox of its own."""
+
+from __future__ import annotations
+
+import socket
+from contextlib import nullcontext
+from datetime import datetime, timezone
+from typing import TYPE_CHECKING, Any, NamedTuple
+from weakref import WeakValueDictionary
+
+from kombu.transport import virtual
+from kombu.transport.base import to_rabbitmq_queue_arguments
+
+from taskstore.protocol.queue_names import store_queue
+from taskstore.protocol.wire import new_id
+from taskstore.task import Complete, NewTask
+from taskstore.v1 import NEW_TASK_KIND_BYTES_MAX
+
+from .bindings import Binding, bind, bindings, expiry
+from .consumer import TASKS_MAX, Inbox, tag_of
+from .runtime import if_allowed
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from taskstore.task import Task
+
+    from .transport import Transport
+
+WAITING = ("AVAILABLE", "SCHEDULED", "RETRYABLE")
+"""States of tasks that no worker has."""
+CELERY_ID_BYTES_MAX = 90
+"""Longer ids of Celery leave no room for the part that makes them unique."""
+
+
+class Subscription(NamedTuple):
+    """A consumer of a queue."""
+
+    queue: str
+    no_ack: bool
+    callback: Callable[[Any], object]
+
+
+class Channel(virtual.Channel):
+    """A channel of a connection."""
+
+    supports_fanout = True
+    highest_first = False
+    """Whether priority 9 comes first, as with RabbitMQ, and not 0, as with Redis."""
+    from_transport_options = (*virtual.Channel.from_transport_options, "highest_first")
+
+    def __init__(self, connection: Transport, **named: Any) -> None:
+        super().__init__(connection, **named)
+        self._transport = connection
+        self._store = connection.store
+        self._subscriptions: dict[str, Subscription] = {}
+        self._expiries: dict[str, float] = {}
+        self._unsettled: WeakValueDictionary[str, Any] = WeakValueDictionary()
+        self._opened: Inbox | None = None
+        self._prefetch = 0
+
+    @property
+    def inbox(self) -> Inbox:
+        """The tasks that this channel has. Producers need none."""
+        if self._opened is None:
+            self._opened = Inbox(self._transport.address, socket.gethostname(), self._arrive)
+            self._opened.limit(self._prefetch)
+        return self._opened
+
+    def _arrive(self, tasks: list[Task]) -> None:
+        self._transport.arrive(self, tasks)
+
+    # Exchanges and queues.
+
+    def prepare_queue_arguments(self, arguments: dict[str, Any], **named: Any) -> Any:
+        """Name the options of a queue as RabbitMQ does."""
+        return to_rabbitmq_queue_arguments(arguments, **named)
+
+    def _new_queue(self, queue: str, *, arguments: dict[str, Any] | None = None, **_: object) -> None:
+        expires_ms = (arguments or {}).get("x-expires")
+        if expires_ms:
+            self._expiries[queue] = expires_ms / 1_000
+
+    def _queue_bind(self, exchange: str, routing_key: str, _pattern: str | None, queue: str) -> None:
+        seconds = self._expiries.get(queue)
+        binding = Binding(exchange, routing_key or "", queue, expiry(seconds) if seconds else None)
+        # Celery sends straight to a queue that it has made up from a name, so producers need no records.
+        with if_allowed() if exchange == routing_key == queue else nullcontext():
+            bind(self._store, binding)
+        if seconds:
+            self._transport.use(binding, seconds)
+
+    def get_table(self, exchange: str) -> list[tuple[str, str | None, str]]:
+        """Return routing key, pattern and queue of each binding."""
+        table = []
+        for binding in bindings(self._store, exchange):
+            if binding.is_over:
+                self._unbind(binding)
+                self._empty(binding.queue)
+            else:
+                kind = self.typeof(exchange)
+                table.append(kind.prepare_bind(binding.queue, exchange, binding.routing_key, None))
+        return table
+
+    def _unbind(self, binding: Binding) -> None:
+        self._transport.disuse(binding)
+        self._store.delete(binding.key)
+
+    def queue_unbind(self, queue: str, exchange: str = "", routing_key: str = "", **_: object) -> None:
+        """Remove a binding."""
+        self.state.binding_delete(queue, exchange, routing_key)
+        self._unbind(Binding(exchange, routing_key or "", queue))
+
+    def queue_delete(self, queue: str, if_unused: bool = False, if_empty: bool = False, **_: object) -> None:  # noqa: ARG002, FBT001, FBT002
+        """Delete the messages and bindings of a queue."""
+        if if_empty and self._waiting(queue):
+            return
+        for exchange, routing_key, _arguments in list(self.state.queue_bindings(queue)):
+            self._unbind(Binding(exchange, routing_key or "", queue))
+        self.state.queue_bindings_delete(queue)
+        self._empty(queue)
+
+    def _empty(self, queue: str) -> None:
+        """Remove the messages of a queue that goes. Without the right to delete them, acknowledge them."""
+        with if_allowed():
+            self._purge(queue)
+            return
+        while tasks := self._store.claim(store_queue(queue), tasks_max=TASKS_MAX):
+            self._store.settle([(task, Complete()) for task in tasks])
+
+    def _size(self, queue: str) -> int:
+        """Return 0 to those who may not count, because Kombu asks whenever a queue is declared."""
+        with if_allowed():
+            return self._waiting(queue)
+        return 0
+
+    def _waiting(self, queue: str) -> int:
+        counts: dict[str, Any] = {**self._store.stats(store_queue(queue))}
+        return sum(counts[state.lower()] for state in WAITING)
+
+    def _purge(self, queue: str) -> int:
+        return self._store.act("DELETE", store_queue(queue), states=WAITING)
+
+    # Publishing.
+
+    def encode_body(self, body: Any, encoding: str | None = None) -> Any:
+        """Leave a text as it is, so that people can read it in the store."""
+        return (body, "utf-8") if isinstance(body, str) else super().encode_body(body, encoding)
+
+    def _next_delivery_tag(self) -> str:
+        """Return no tag yet. A message gets one for each delivery."""
+        return ""
+
+    def _put(self, queue: str, message: dict[str, Any], **_: object) -> None:
+        headers = message.get("headers") or {}
+        options: dict[str, Any] = {}
+        start = _start(headers.get("eta"))
+        if start is not None:
+            options["start"] = start
+        self._store.create(store_queue(queue), message, **self._options(message), **options)
+
+    def _options(self, message: dict[str, Any]) -> dict[str, Any]:
+        headers = message.get("headers") or {}
+        return {
+            "id": _task_id(headers.get("id")),
+            "kind": _printable(headers.get("task"), NEW_TASK_KIND_BYTES_MAX),
+            "priority": self._get_message_priority(message, reverse=self.highest_first),
+        }
+
+    def _put_fanout(self, exchange: str, message: dict[str, Any], routing_key: str, **_: object) -> None:
+        for queue in self._lookup(exchange, routing_key):
+            self._put(queue, message)
+
+    # Consuming.
+
+    def basic_qos(self, prefetch_size: int = 0, prefetch_count: int = 0, *_: object, **__: object) -> None:  # noqa: ARG002
+        """Limit the messages that are delivered and not acknowledged. 0 stands for no limit."""
+        self._prefetch = prefetch_count
+        if self._opened is not None:
+            self._opened.limit(prefetch_count)
+
+    def basic_consume(
+        self,
+        queue: str,
+        no_ack: bool,  # noqa: FBT001
+        callback: Callable[[Any], object],
+        consumer_tag: str,
+        **_: object,
+    ) -> None:
+        """Give the messages of a queue to a function."""
+        self._subscriptions[consumer_tag] = Subscription(queue, no_ack, callback)
+        self._consume()
+
+    def basic_cancel(self, consumer_tag: str) -> None:
+        """End a consumer."""
+        if self._subscriptions.pop(consumer_tag, None):
+            self._consume()
+
+    def _consume(self) -> None:
+        self.inbox.consume(dict.fromkeys(store_queue(one.queue) for one in self._subscriptions.values()))
+
+    def deliver(self, task: Task) -> None:
+        """Give a task to the consumer of its queue."""
+        for subscription in self._subscriptions.values():
+            if store_queue(subscription.queue) == task.queue:
+                message = self._message(task, no_ack=subscription.no_ack)
+                if message is not None:
+                    subscription.callback(message)
+                return
+        self.inbox.release(tag_of(task))
+
+    def basic_get(self, queue: str, no_ack: bool = False, **_: object) -> Any:  # noqa: FBT001, FBT002
+        """Return a message, or None if the queue is empty."""
+        task = self.inbox.take(store_queue(queue))
+        return task and self._message(task, no_ack=no_ack)
+
+    def _message(self, task: Task, *, no_ack: bool) -> Any:
+        tag = tag_of(task)
+        try:
+            raw = task.payload
+            raw["properties"]["delivery_tag"] = tag
+            if task.abandonments:
+                raw["properties"]["delivery_info"]["redelivered"] = True
+            message = self.Message(raw, channel=self)
+        except (TypeError, KeyError, ValueError) as error:
+            self.inbox.refuse(tag, f"the payload is no message of Celery: {error!r}")
+            return None
+        if no_ack:
+            self.inbox.complete(tag)
+        else:
+            self._unsettled[tag] = message
+        return message
+
+    def basic_ack(self, delivery_tag: str, multiple: bool = False) -> None:  # noqa: ARG002, FBT001, FBT002
+        """Finish a message."""
+        self.inbox.complete(delivery_tag)
+
+    def basic_reject(self, delivery_tag: str, requeue: bool = False) -> None:  # noqa: FBT001, FBT002
+        """Finish a message, or put it back, marked as one that was delivered before."""
+        message = self._unsettled.get(delivery_tag)
+        if not requeue:
+            self.inbox.refuse(delivery_tag, "the consumer rejected the message")
+        elif message is None:
+            self.inbox.release(delivery_tag)
+        else:
+            again = message._raw
+            again["properties"]["delivery_info"]["redelivered"] = True
+            self.inbox.replace(delivery_tag, NewTask(again, **self._options(again)))
+
+    def basic_recover(self, requeue: bool = False) -> None:  # noqa: ARG002, FBT001, FBT002
+        """Give all messages back."""
+        self.inbox.release_all()
+
+    def close(self) -> None:
+        """Give back what was not acknowledged."""
+        if not self.closed:
+            self._subscriptions.clear()
+            if self._opened is not None:
+                self._opened.close()
+        super().close()
+
+    def abandon(self) -> None:
+        """Leave a broken connection. Tasks that run go on, and are acknowledged later."""
+        self.closed = True
+        self._subscriptions.clear()
+        if self._opened is not None:
+            self._opened.abandon(self._unsettled.__contains__)
+
+
+def _printable(text: object, bytes_max: int) -> str:
+    if not isinstance(text, str) or not text.isprintable():
+        return ""
+    return text.encode()[:bytes_max].decode(errors="ignore")
+
+
+def _task_id(celery_id: object) -> str:
+    """Return an id that begins with that of Celery, which a retry shares with its first message."""
+    readable = _printable(celery_id, CELERY_ID_BYTES_MAX)
+    return f"{readable}/{new_id()}" if readable else new_id()
+
+
+def _start(eta: object) -> datetime | None:
+    """Return the time before which the worker should not get the task. Celery writes it in UTC by default."""
+    if not isinstance(eta, str):
+        return None
+    try:
+        start = datetime.fromisoformat(eta.replace("Z", "+00:00"))
+    except ValueError:  # The worker says what is wrong with the task.
+        return None
+    return start if start.tzinfo else start.replace(tzinfo=timezone.utc)

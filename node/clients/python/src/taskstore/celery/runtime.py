@@ -1,0 +1,97 @@
+"""The clients of this process, and the thread in which leases are kept.
+
+Forked processes get clients and a thread of their own.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import threading
+from contextlib import contextmanager
+from functools import cache, lru_cache
+from typing import TYPE_CHECKING
+
+from taskstore.client.batching import batches
+from taskstore.client.records import Delete, Position, Put, Record
+from taskstore.client.store import AsyncStore, Store
+from taskstore.errors import StoreError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from .url import Address
+
+KEYS_MAX = 100
+"""Records of one request. Even large ones then fit into an answer."""
+
+EFFECTS_MAX = 1_000
+"""Records that one write changes."""
+
+
+@cache
+def store(address: Address) -> Store:
+    """Return the client that all threads share."""
+    return Store(**dict(address.store), deadline=address.deadline)
+
+
+def background() -> asyncio.AbstractEventLoop:
+    """Return an event loop that runs in a thread of its own until the process ends."""
+    return _background(os.getpid())
+
+
+@lru_cache(maxsize=1)
+def _background(_process: int) -> asyncio.AbstractEventLoop:
+    loop = asyncio.new_event_loop()
+    threading.Thread(target=loop.run_forever, name="taskstore", daemon=True).start()
+    return loop
+
+
+def background_store(address: Address) -> AsyncStore:
+    """Return a client for the background."""
+    return AsyncStore(**dict(address.store), deadline=address.deadline)
+
+
+@contextmanager
+def if_allowed() -> Iterator[None]:
+    """Leave out the rest of a block if the store knows the caller, and no rule gives it the right."""
+    try:
+        yield
+    except StoreError as error:
+        if error.reason != "NOT_ALLOWED":
+            raise
+
+
+def values(store: Store, keys: Sequence[str]) -> dict[str, bytes]:
+    """Return the values of those records that exist."""
+    found: dict[str, bytes] = {}
+    for start in range(0, len(keys), KEYS_MAX):
+        answer = store.run(store._post("/records:get", {"keys": keys[start : start + KEYS_MAX]}))
+        found |= {record.key: record.value for record in map(Record.read, answer["records"])}
+    return found
+
+
+def changed(store: Store, after: Position, wait: float) -> Position:
+    """Wait up to `wait` seconds for a change of records. Return the position to go on from."""
+    try:
+        return store.changes(after, wait=wait)[1]
+    except StoreError as error:
+        if error.reason != "COMPACTED":
+            raise
+        return store.position(after.prefix)
+
+
+def remove(store: Store, prefix: str) -> list[str]:
+    """Remove all records whose keys start like this. Return the keys."""
+    keys = [record.key for record in store.records(prefix, limit=None)]
+    for start in range(0, len(keys), EFFECTS_MAX):
+        store.write(*map(Delete, keys[start : start + EFFECTS_MAX]))
+    return keys
+
+
+def expire(store: Store, keys: Sequence[str], seconds: float) -> None:
+    """Let the records that exist end in `seconds` from now."""
+    found = list(values(store, keys).items())
+    sizes = [len(key.encode()) + len(value) for key, value in found]
+    for batch in batches(([item] for item in range(len(found))), sizes):
+        store.write(*(Put(*found[item], seconds) for item in batch))

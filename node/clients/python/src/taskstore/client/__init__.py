@@ -1,0 +1,1 @@
+"""`Store` and `AsyncStore`. Each operation is written once, as a generator that both clients run."""

@@ -1,0 +1,116 @@
+"""The rules and pauses of queues."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, cast
+from urllib.parse import quote
+
+from taskstore.errors import error_of
+from taskstore.protocol.messages import QueueRules as QueueRules  # noqa: TC001
+from taskstore.protocol.messages import QueueStats as QueueStats  # noqa: TC001
+from taskstore.protocol.wire import to_fields, to_options
+
+from .base import Call, Requests
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from typing_extensions import Unpack
+
+    from taskstore.transport.retry import Flow
+
+STATE_COUNTS = (
+    "pending",
+    "scheduled",
+    "available",
+    "running",
+    "retryable",
+    "completed",
+    "discarded",
+    "cancelled",
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Queue:
+    """A queue with its rules, and how many of its tasks are in each state."""
+
+    name: str
+    paused: bool
+    rules: QueueRules
+    """Lengths of time are seconds."""
+    stats: QueueStats
+
+    @classmethod
+    def read(cls, body: Mapping[str, Any]) -> Queue:
+        """Read the JSON form of a queue."""
+        rules = cast("QueueRules", to_options(body["rules"]))
+        return cls(name=body["queue"], paused=body["paused"], rules=rules, stats=body["stats"])
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ListedQueue:
+    """A queue as a list shows it, without its rules."""
+
+    name: str
+    paused: bool
+    stats: QueueStats
+
+
+class QueueCalls(Requests):
+    """The calls about whole queues."""
+
+    @Call
+    def queue(self, name: str) -> Flow[Queue]:
+        """Return a queue. One that never had a task or a rule is empty."""
+        return Queue.read((yield from self._get(f"/queues/{quote(name, safe='')}")))
+
+    @Call
+    def stats(self, queue: str) -> Flow[QueueStats]:
+        """Return how many tasks of a queue are in each state, and its counters."""
+        return cast("QueueStats", (yield from self._get(f"/queues/{quote(queue, safe='')}/stats")))
+
+    @Call
+    def queues(self, prefix: str = "", *, limit: int | None = 100) -> Flow[list[ListedQueue]]:
+        """Return the first queues whose names start like this, in the order of their names."""
+        found = yield from self._pages("/queues", {"prefix": prefix}, "queues", limit)
+        return [ListedQueue(name=one["queue"], paused=one["paused"], stats=one["stats"]) for one in found]
+
+    @Call
+    def set_queue(self, name: str, **rules: Unpack[QueueRules]) -> Flow[Queue]:
+        """Change these rules of a queue, and leave the others as they are."""
+        path = f"/queues/{quote(name, safe='')}"
+        before = (yield from self._get(path))["rules"]
+        return Queue.read((yield from self._put(path, {**before, **to_fields(rules)})))
+
+    @Call
+    def delete_queue(self, name: str, *, with_tasks: bool = False) -> Flow[None]:
+        """Delete a queue, its settings and its finished tasks. `with_tasks` deletes unfinished tasks too.
+
+        A large queue takes several requests. Raise `StoreError` with the reason `WRONG_STATE` if the queue
+        has unfinished tasks and `with_tasks` is not set, or if the queue stops shrinking.
+        """
+        query = {"with_tasks": "true"} if with_tasks else {}
+        previous = float("inf")
+        while True:
+            queue = yield from self._delete(f"/queues/{quote(name, safe='')}", query)
+            remaining = sum(queue["stats"].get(state, 0) for state in STATE_COUNTS)
+            # The store clears the settings last, so they can outlive the last task.
+            if not (remaining or queue["paused"] or any(queue["rules"].values())):
+                return
+            if remaining >= previous:
+                leftover = f"{remaining} tasks" if remaining else "its settings"
+                detail = f"queue {name} was not deleted: {leftover} remain; stop its producers and try again"
+                raise error_of("WRONG_STATE", detail, {"queue": name})
+            previous = remaining
+
+    @Call
+    def pause(self, queue: str) -> Flow[Queue]:
+        """Give no more tasks of a queue to workers. Running tasks go on, and new ones are accepted."""
+        return Queue.read((yield from self._post(f"/queues/{quote(queue, safe='')}:pause", {})))
+
+    @Call
+    def resume(self, queue: str) -> Flow[Queue]:
+        """End the pause of a queue."""
+        return Queue.read((yield from self._post(f"/queues/{quote(queue, safe='')}:resume", {})))

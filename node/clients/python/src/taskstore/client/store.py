@@ -1,0 +1,176 @@
+"""The two clients. They send what the calls decide, and wait for it."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import socket
+import time
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+from taskstore.protocol.wire import Seconds, milliseconds
+from taskstore.transport.async_connection import AsyncConnections
+from taskstore.transport.connection import Connections
+from taskstore.transport.retry import Answer, Flow, NoAnswer, Send
+from taskstore.transport.settings import Settings
+
+from .locks import AsyncLock, Lock
+from .queues import QueueCalls
+from .records import Record, RecordCalls
+from .schedules import ScheduleCalls
+from .tasks import TaskCalls
+from .watch import Watch
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+
+T = TypeVar("T")
+L = TypeVar("L")
+
+DEADLINE_SECONDS = 30.0
+"""How long a call is tried again, beside the time that it may wait."""
+LOCK_SECONDS = 30.0
+
+
+class _Client(TaskCalls, QueueCalls, ScheduleCalls, RecordCalls, Generic[L]):
+    _lock_class: Callable[[Any, str, float, dict[str, Any]], L]
+
+    def __init__(
+        self,
+        endpoints: str | Sequence[str] | None = None,
+        *,
+        namespace: str | None = None,
+        ca_file: str | os.PathLike[str] | None = None,
+        server_name: str | None = None,
+        certificate_file: str | os.PathLike[str] | None = None,
+        key_file: str | os.PathLike[str] | None = None,
+        token_file: str | os.PathLike[str] | None = None,
+        deadline: Seconds = DEADLINE_SECONDS,
+    ) -> None:
+        settings = Settings.find(
+            endpoints=endpoints if endpoints is None or isinstance(endpoints, str) else tuple(endpoints),
+            namespace=namespace,
+            ca_file=ca_file and os.fspath(ca_file),
+            server_name=server_name,
+            certificate_file=certificate_file and os.fspath(certificate_file),
+            key_file=key_file and os.fspath(key_file),
+            token_file=token_file and os.fspath(token_file),
+        )
+        super().__init__(settings, deadline)
+        self._by_process: dict[int, Connections] = {}
+
+    def lock(
+        self,
+        key: str,
+        *,
+        wait: Seconds | None = None,
+        lease: Seconds = LOCK_SECONDS,
+        holder: str = "",
+        drop: bool = True,
+    ) -> L:
+        """Hold a lock for a `with` or `async with` block. The lock is a lease on the record of this key.
+
+        Wait up to `wait` for the lock, then raise `ConflictError`. Without `wait`, wait without end.
+        The record goes with the lock. With `drop=False` its value stays for the next holder.
+        """
+        options = {"wait": wait, "holder": holder or socket.gethostname(), "drop": drop}
+        return self._lock_class(self, key, milliseconds(lease) / 1_000, options)
+
+
+class Store(_Client[Lock]):
+    """A store, for producers and for scripts. Its calls wait for the answer, and threads may share it.
+
+    Settings that are not given come from the environment: `TASKSTORE_ENDPOINTS`, `TASKSTORE_CA_FILE` and so
+    on.
+    """
+
+    _lock_class = Lock
+
+    def run(self, flow: Flow[T]) -> T:
+        """Carry out the steps of a call."""
+        reply: Answer | NoAnswer | None = None
+        try:
+            while True:
+                step = flow.send(reply)
+                if isinstance(step, Send):
+                    reply = self._send(step)
+                else:
+                    time.sleep(step)
+        except StopIteration as end:
+            return end.value  # type: ignore[no-any-return]
+
+    def _send(self, send: Send) -> Answer | NoAnswer:
+        # A forked process must not share the connections of its parent.
+        process = os.getpid()
+        opened = self._by_process.get(process)
+        # Threads that come here at the same time all use what the first of them has made.
+        return (opened or self._by_process.setdefault(process, Connections(self.settings))).send(send)
+
+    def watch(self, prefix: str = "") -> Iterator[dict[str, Record]]:
+        """Yield all records whose keys start like this, by key: at once, and again after changes.
+
+        An error ends this, as it ends any generator. A new one begins with all records again.
+        """
+        watch = Watch(self, prefix)
+        while True:
+            yield self.run(watch.newest())
+
+    def close(self) -> None:
+        """Close the connections. The next call opens new ones."""
+        opened = self._by_process.pop(os.getpid(), None)
+        if opened is not None:
+            opened.close()
+
+    def __enter__(self) -> Store:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+class AsyncStore(_Client[AsyncLock]):
+    """A store, for programs on asyncio. It has the calls of `Store`, and each is awaited."""
+
+    _lock_class = AsyncLock
+    _connections: AsyncConnections | None = None
+
+    async def run(self, flow: Flow[T]) -> T:
+        """Carry out the steps of a call."""
+        reply: Answer | NoAnswer | None = None
+        try:
+            while True:
+                step = flow.send(reply)
+                if isinstance(step, Send):
+                    reply = await self._send(step)
+                else:
+                    await asyncio.sleep(step)
+        except StopIteration as end:
+            return end.value  # type: ignore[no-any-return]
+
+    async def _send(self, send: Send) -> Answer | NoAnswer:
+        # Connections belong to the event loop that opened them.
+        loop = asyncio.get_running_loop()
+        if self._connections is None or self._connections.loop is not loop:
+            self._connections = AsyncConnections(loop, self.settings)
+        return await self._connections.send(send)
+
+    async def watch(self, prefix: str = "") -> AsyncIterator[dict[str, Record]]:
+        """Yield all records whose keys start like this, by key: at once, and again after changes.
+
+        An error ends this, as it ends any generator. A new one begins with all records again.
+        """
+        watch = Watch(self, prefix)
+        while True:
+            yield await self.run(watch.newest())
+
+    async def close(self) -> None:
+        """Close the connections. The next call opens new ones."""
+        if self._connections is not None:
+            await self._connections.close()
+            self._connections = None
+
+    async def __aenter__(self) -> AsyncStore:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()

@@ -1,0 +1,158 @@
+"""The backend: puts tasks of Django into the store, and reads what became of them."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from datetime import datetime, timezone
+from functools import cached_property
+from typing import TYPE_CHECKING, Any
+
+from django.core.exceptions import ImproperlyConfigured
+from django.tasks.backends.base import BaseTaskBackend
+from django.tasks.base import TASK_MAX_PRIORITY, TASK_MIN_PRIORITY, TaskError, TaskResult, TaskResultStatus
+from django.tasks.exceptions import InvalidTask, TaskResultDoesNotExist
+from django.tasks.signals import task_enqueued
+from django.utils.json import normalize_json
+from django.utils.module_loading import import_string
+
+from taskstore.client.store import Store
+from taskstore.errors import TaskNotFoundError
+from taskstore.protocol.queue_names import store_queue
+from taskstore.transport.settings import NAMES
+
+if TYPE_CHECKING:
+    from taskstore.task import Task
+
+STORE_OPTIONS = NAMES | {"deadline"}
+TASK_OPTIONS = frozenset({"attempts_max", "lease"})
+PRIORITIES = 10
+"""The store has priorities from 0, which comes first, to 9."""
+STATUSES = {
+    "RUNNING": TaskResultStatus.RUNNING,
+    "COMPLETED": TaskResultStatus.SUCCESSFUL,
+    "DISCARDED": TaskResultStatus.FAILED,
+    "CANCELLED": TaskResultStatus.FAILED,
+}
+"""What Django calls the states of the store. In all others, the task waits."""
+
+
+class Backend(BaseTaskBackend):
+    """Keeps tasks in a store.
+
+    `OPTIONS` has the arguments of `Store`, and `attempts_max` and `lease` for all tasks. Without
+    `attempts_max`, a task that raises an exception is not tried again.
+    """
+
+    supports_defer = True
+    supports_async_task = True
+    supports_get_result = True
+    supports_priority = True
+
+    def __init__(self, alias: str, params: dict[str, Any]) -> None:
+        super().__init__(alias, params)
+        unknown = self.options.keys() - STORE_OPTIONS - TASK_OPTIONS
+        if unknown:
+            known = ", ".join(sorted(STORE_OPTIONS | TASK_OPTIONS))
+            message = f"TASKS[{alias!r}] has an unknown option {min(unknown)!r}; there are {known}"
+            raise ImproperlyConfigured(message)
+
+    @cached_property
+    def store(self) -> Store:
+        """The client, which threads share."""
+        return Store(**{name: value for name, value in self.options.items() if name in STORE_OPTIONS})
+
+    def enqueue(self, task: Any, args: Any, kwargs: Any) -> Any:
+        """Create a task in the store. It is not read back, so that the right to create is enough."""
+        self.validate_task(task)
+        payload = {**described(task), "args": normalize_json(args), "kwargs": normalize_json(kwargs)}
+        options = {
+            "attempts_max": 1,
+            **{name: self.options[name] for name in TASK_OPTIONS & self.options.keys()},
+        }
+        if task.run_after is not None:
+            options["start"] = task.run_after
+        enqueued = datetime.now(timezone.utc)
+        created = self.store.create(
+            store_queue(task.queue_name), payload, priority=_priority(task.priority), **options
+        )
+        result = TaskResult(
+            task=task,
+            id=created.id,
+            status=TaskResultStatus.READY,
+            enqueued_at=enqueued,
+            started_at=None,
+            finished_at=None,
+            last_attempted_at=None,
+            args=args,
+            kwargs=kwargs,
+            backend=self.alias,
+            errors=[],
+            worker_ids=[],
+        )
+        task_enqueued.send(type(self), task_result=result)
+        return result
+
+    def get_result(self, result_id: str) -> Any:
+        """Return a task with its state and result."""
+        try:
+            return self.read(self.store.get(result_id))
+        except TaskNotFoundError:
+            raise TaskResultDoesNotExist(result_id) from None
+
+    def read(self, stored: Task) -> Any:
+        """Return a task of the store as Django sees it."""
+        # A completed task has no payload any more, so the worker writes into the result what Django asks for.
+        done = stored.result if stored.state == "COMPLETED" else None
+        about = done or stored.payload
+        if not isinstance(about, dict) or "task" not in about:
+            raise TaskResultDoesNotExist(stored.id)
+        started = datetime.fromisoformat(done["started"]) if done else None
+        result = TaskResult(
+            task=self._task(about),
+            id=stored.id,
+            status=STATUSES.get(stored.state, TaskResultStatus.READY),
+            enqueued_at=stored.created,
+            started_at=started,
+            finished_at=stored.finished,
+            last_attempted_at=started or (stored.errors[-1].time if stored.errors else None),
+            args=about["args"],
+            kwargs=about["kwargs"],
+            backend=self.alias,
+            errors=[_error(error.message) for error in stored.errors],
+            worker_ids=[(done or {}).get("worker", "")] * stored.attempts,
+        )
+        if done:
+            object.__setattr__(result, "_return_value", done["value"])
+        return result
+
+    def _task(self, about: dict[str, Any]) -> Any:
+        """Return a task as it was enqueued, or as it is declared if the settings no longer allow that."""
+        task = import_string(about["task"])
+        using = {**about.get("using", {}), "backend": self.alias}
+        if using.get("run_after"):
+            using["run_after"] = datetime.fromisoformat(using["run_after"])
+        with suppress(InvalidTask):
+            return task.using(**using)
+        return task
+
+
+def described(task: Any) -> dict[str, Any]:
+    """Return the name of a task, and what `using` may have changed. The store has that only roughly."""
+    run_after = task.run_after and task.run_after.isoformat()
+    using = {"queue_name": task.queue_name, "priority": task.priority, "run_after": run_after}
+    return {"task": task.module_path, "using": using}
+
+
+def _priority(priority: int) -> int:
+    """Return the priority in the store. Django has more of them, and the highest comes first."""
+    return int((TASK_MAX_PRIORITY - priority) * PRIORITIES // (TASK_MAX_PRIORITY - TASK_MIN_PRIORITY + 1))
+
+
+def _error(text: str) -> Any:
+    """Read the error that the worker wrote: the path of the exception's class, and then the traceback."""
+    path, _, traceback = text.partition("\n")
+    is_path = traceback and all(word.isidentifier() for word in path.split("."))
+    return TaskError(
+        exception_class_path=path if is_path else "builtins.Exception",
+        traceback=traceback if is_path else text,
+    )

@@ -1,0 +1,1 @@
+"""HTTP/1.1 transport: connection settings, authentication, pooling, retries and failover."""

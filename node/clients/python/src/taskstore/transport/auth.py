@@ -1,0 +1,50 @@
+"""The token by which a program shows a store who it is. Kubernetes mounts it, and replaces it in time."""
+
+from __future__ import annotations
+
+import ipaddress
+import os
+from functools import lru_cache
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from taskstore.errors import error_of
+
+USUAL_FILE = "/var/run/secrets/taskstore/token"
+"""Where the token is if nobody says so. The operator mounts it there beside a member."""
+
+
+def shown(file: str | None, url: str) -> dict[str, str]:
+    """Return the header with the token that is in the file now, if there is one.
+
+    Nothing is shown where others could read it on its way.
+    """
+    name = file or USUAL_FILE
+    if not _is_private(url) or not os.access(name, os.R_OK):
+        return {}
+    try:
+        found = os.stat(name)  # noqa: PTH116  A `Path` takes five times as long, at each call.
+        token = _read(name, found.st_ino, found.st_mtime_ns, found.st_size)
+    except OSError:
+        return {}
+    if not token.isascii() or not token.isprintable():
+        raise error_of("TOKEN_INVALID", f"the token in {name} must be one line of printable ASCII characters")
+    return {"authorization": f"Bearer {token}"} if token else {}
+
+
+@lru_cache(maxsize=16)
+def _read(name: str, *_version: int) -> str:
+    """Return what is in this version of a file."""
+    return Path(name).read_text(encoding="utf-8").strip()
+
+
+@lru_cache(maxsize=64)
+def _is_private(url: str) -> bool:
+    parts = urlsplit(url)
+    host = parts.hostname or ""
+    if parts.scheme == "https" or host == "localhost":
+        return True
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return False

@@ -1,0 +1,179 @@
+"""A worker: functions that do the tasks of queues."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import os
+import pickle
+import signal
+import socket
+import threading
+from concurrent.futures import Future
+from contextlib import suppress
+from dataclasses import asdict, replace
+from functools import partial
+from typing import TYPE_CHECKING, TypeVar
+
+from taskstore.client.store import AsyncStore, Store
+from taskstore.protocol.wire import Seconds, milliseconds
+from taskstore.v1 import CLAIM_QUEUES_MAX, CLAIM_WORKER_BYTES_MAX
+
+from .engine import Engine, Options
+from .executors import Handler, Threads, run_on_loop
+from .process_pool import Processes
+from .weights import Turns
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Coroutine
+    from types import FrameType
+
+    from taskstore.task import Task
+
+    from .executors import Run
+
+H = TypeVar("H", bound=Handler)
+
+DEADLINE_SECONDS = 5.0
+"""How long a request is tried again before the worker thinks anew about what it needs."""
+
+
+class Worker:
+    """Claims tasks and calls a function for each.
+
+    What the function returns is the task's result, and an exception fails the attempt. Functions run in
+    threads, or in processes if `processes` is set. Coroutines run on the event loop of the program.
+
+    `concurrency` is how many tasks run at a time: 10, or one for each processor with `processes`. `lease`
+    replaces the length of the tasks' own leases. After a stop, running tasks have `grace` seconds to finish,
+    and are then released.
+    """
+
+    def __init__(
+        self,
+        store: Store | AsyncStore | None = None,
+        *,
+        concurrency: int | None = None,
+        processes: bool = False,
+        lease: Seconds = 0,
+        wait: Seconds = 10,
+        grace: Seconds = 25,
+        name: str | None = None,
+    ) -> None:
+        self._settings = (store or Store()).settings
+        self._processes = processes
+        shown = (name or socket.gethostname()).encode()[:CLAIM_WORKER_BYTES_MAX].decode(errors="ignore")
+        self._options = Options(
+            concurrency=concurrency or ((os.cpu_count() or 1) if processes else 10),
+            lease=milliseconds(lease) / 1_000,
+            wait=milliseconds(wait) / 1_000,
+            grace=milliseconds(grace) / 1_000,
+            name=shown,
+        )
+        self._handlers: dict[str, Handler] = {}
+        self._weights: dict[str, float] = {}
+        self._stop: Future[None] = Future()
+
+    def handler(self, queue: str, *, weight: float = 1) -> Callable[[H], H]:
+        """Have the decorated function do the tasks of a queue.
+
+        Queues take turns. While both have tasks, one with `weight=3` gets three times as many as one with 1.
+        """
+        if not 0 < weight < float("inf"):
+            raise ValueError(f"the weight of the queue {queue} must be greater than 0, and is {weight}")
+
+        def add(function: H) -> H:
+            if queue in self._handlers:
+                raise ValueError(f"the queue {queue} has a handler already")
+            if len(self._handlers) == CLAIM_QUEUES_MAX:
+                raise ValueError(f"a worker has at most {CLAIM_QUEUES_MAX} queues")
+            self._handlers[queue] = function
+            self._weights[queue] = weight
+            return function
+
+        return add
+
+    def run(self) -> None:
+        """Work until SIGTERM or Ctrl-C, and end cleanly. A second signal ends the program at once."""
+        is_main = threading.current_thread() is threading.main_thread()  # Others get no signals.
+        numbers = (signal.SIGTERM, signal.SIGINT) if is_main else ()
+        before = {number: signal.getsignal(number) for number in numbers}
+
+        def stop(number: int, _: FrameType | None) -> None:
+            signal.signal(number, signal.SIG_DFL)
+            self.stop()
+
+        for number in before:
+            signal.signal(number, stop)
+        try:
+            _run(self.serve())
+        finally:
+            for number, handler in before.items():
+                signal.signal(number, handler or signal.SIG_DFL)
+
+    def stop(self) -> None:
+        """Claim nothing more. Any thread may call this."""
+        if not self._stop.done():
+            self._stop.set_result(None)
+
+    async def serve(self) -> None:
+        """Work within a program on asyncio, until `stop` is called or this is cancelled."""
+        if not self._handlers:
+            raise ValueError("the worker has no handler: decorate a function with @worker.handler(queue)")
+        loop = asyncio.get_running_loop()
+        functions = [one for one in self._handlers.values() if not inspect.iscoroutinefunction(one)]
+        pool = Processes(self._options.concurrency) if self._processes else Threads(self._options.concurrency)
+        if functions and isinstance(pool, Processes):
+            # Functions that no other process can import fail here, and not at each task.
+            pickle.dumps(functions)
+        runs: dict[str, Callable[[Task], Run]] = {
+            queue: partial(pool.run if handler in functions else partial(run_on_loop, loop), handler)
+            for queue, handler in self._handlers.items()
+        }
+        store = AsyncStore(**asdict(self._settings), deadline=DEADLINE_SECONDS)
+        # The event loop begins coroutines at once, so none may wait there.
+        queued = pool.queued if len(functions) == len(runs) else 0
+        options = replace(self._options, queued=queued)
+        engine = Engine(store, runs, Turns(self._weights), options, self._stop)
+
+        async def work() -> None:
+            try:
+                if functions and isinstance(pool, Processes):
+                    await pool.start()
+                await engine.run()
+            finally:
+                pool.close()
+
+        working = loop.run_in_executor(None, lambda: asyncio.run(work()))
+        try:
+            await asyncio.shield(working)
+        except asyncio.CancelledError:
+            self.stop()
+            await working
+            raise
+        finally:
+            self._stop = Future()
+
+
+def _run(main: Coroutine[None, None, None]) -> None:
+    """Run this on an event loop of its own.
+
+    A sys.exit() in a task that a handler has started would end `asyncio.run`. Here it ends what waits for it.
+    """
+    loop = asyncio.new_event_loop()
+    asyncio.set_event_loop(loop)
+    try:
+        working = loop.create_task(main)
+        while not working.done():
+            with suppress(SystemExit):
+                loop.run_until_complete(working)
+        working.result()
+    finally:
+        if left := asyncio.all_tasks(loop):
+            for one in left:
+                one.cancel()
+            loop.run_until_complete(asyncio.wait(left))
+        loop.run_until_complete(loop.shutdown_asyncgens())
+        loop.run_until_complete(loop.shutdown_default_executor())
+        asyncio.set_event_loop(None)
+        loop.close()

@@ -1,0 +1,262 @@
+"""Celery on a real store. `test_celery_vs_redis` has what its users lose with other brokers."""
+
+from __future__ import annotations
+
+import base64
+import json
+import urllib.error
+import urllib.request
+from typing import TYPE_CHECKING, Any
+
+import pytest
+from celery import chain, chord, group
+from conftest import LEASE, PATIENCE, free_ports, until
+from kombu import Connection, Exchange, Queue
+from shop import Shop
+
+from taskstore import Store
+from taskstore.celery import bindings
+from taskstore.celery.url import Address
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+    from pathlib import Path
+
+    from conftest import Member
+
+
+class StoreShop(Shop):
+    """An app on a store."""
+
+    def __init__(self, folder: Path, endpoint: str, namespace: str, options: str = "") -> None:
+        url = f"taskstore+http://{endpoint}/{namespace}?lease={LEASE}{options}"
+        super().__init__(folder, {"broker_url": url, "result_backend": url}, endpoint)
+        self.store = Store(endpoint, namespace=namespace)
+
+    def close(self) -> None:
+        self.app.backend.client.close()
+        self.store.close()
+        super().close()
+
+
+@pytest.fixture
+def shop(tmp_path: Path, member: Member, namespace: str) -> Iterator[StoreShop]:
+    shop = StoreShop(tmp_path, member.endpoint, namespace)
+    yield shop
+    shop.close()
+
+
+def test_workflows_retries_and_remote_control_work(shop: StoreShop) -> None:
+    shop.worker("-c", "1")  # With a single process, no task can wait for another one.
+    pairs = [shop.do("add", number, number) for number in range(4)]
+    assert shop.send("add", 1, 2).get(timeout=PATIENCE) == 3
+    assert chain(shop.do("add", 1, 2), shop.do("add", 4)).apply_async().get(timeout=PATIENCE) == 7
+    assert group(pairs, app=shop.app).apply_async().get(timeout=PATIENCE) == [0, 2, 4, 6]
+    assert chord(pairs, shop.do("total"), app=shop.app).apply_async().get(timeout=PATIENCE) == 12
+    one, two, three, end = (shop.do("add", 1, number, immutable=True) for number in range(4))
+    nested = chain(one, group([two, chain(one, group([two, three]))]), end)
+    assert nested.apply_async().get(timeout=PATIENCE) == 4
+    retried = shop.send("third_time")
+    assert retried.get(timeout=PATIENCE) == retried.id
+    (answer,) = shop.app.control.ping(timeout=PATIENCE, limit=1)
+    assert list(answer.values()) == [{"ok": "pong"}]
+
+
+def test_a_late_note_of_a_retry_does_not_replace_the_result(shop: StoreShop) -> None:
+    backend = shop.app.backend
+    backend.store_result("a", None, "RETRY")
+    note = backend.get(backend.get_key_for_task("a"))
+    backend.store_result("a", 7, "SUCCESS")
+    backend._set_with_state(backend.get_key_for_task("a"), note, "RETRY")
+    assert backend.get_result("a") == 7
+
+
+def test_a_stop_gives_waiting_tasks_back_at_once(shop: StoreShop) -> None:
+    worker = shop.worker()
+    for number in range(6):
+        shop.send("run", f"stop-{number}", 1)
+    until(lambda: shop.count("stop-0"))
+    worker.terminate()
+    assert worker.wait(PATIENCE) == 0
+    stats = shop.store.stats("celery")
+    assert (stats["running"], stats["abandoned_total"]) == (0, 0)
+    assert stats["completed"] + stats["available"] == 6
+    assert stats["completed"] == sum(shop.count(f"stop-{number}") for number in range(6))
+
+
+def test_beat_sends_its_tasks(shop: StoreShop) -> None:
+    shop.worker("-B", "-s", str(shop.folder / "schedule"))
+    until(lambda: shop.count("tick") > 2, "the third tick")
+
+
+def test_flower_shows_workers_and_their_tasks(shop: StoreShop) -> None:
+    (port,) = free_ports(1)
+    shop.worker("-E", "-n", "baker@shop")
+    shop.celery("flower", "--address=127.0.0.1", f"--port={port}", "--basic-auth=ada:apples")
+
+    def shown(path: str) -> Any:
+        login = {"Authorization": f"Basic {base64.b64encode(b'ada:apples').decode()}"}
+        request = urllib.request.Request(f"http://127.0.0.1:{port}/api/{path}", headers=login)
+        try:
+            with urllib.request.urlopen(request, timeout=PATIENCE) as answer:  # noqa: S310
+                return json.load(answer)
+        except urllib.error.URLError:
+            return {}
+
+    def shows_a_result() -> bool:
+        """Send another task each time, because Flower misses the events from before its start."""
+        shop.send("add", 3, 4).get(timeout=PATIENCE)
+        return any(task["result"] == "7" for task in shown("tasks").values())
+
+    until(lambda: "stats" in shown("workers?refresh=1").get("baker@shop", {}), "an answer of the worker")
+    until(shows_a_result)
+
+
+def test_workers_go_on_after_a_restart_of_the_store(
+    tmp_path: Path, own_member: Member, namespace: str
+) -> None:
+    shop = StoreShop(tmp_path, own_member.endpoint, namespace)
+    try:
+        shop.worker()
+        through = shop.send("run", "through", 0, "gate")
+        until(lambda: shop.count("through"))
+        own_member.kill()
+        assert own_member.start()
+        shop.open("gate")
+        assert shop.send("add", 3, 4).get(timeout=PATIENCE) == 7
+        assert through.get(timeout=PATIENCE) == 1
+        until(lambda: shop.store.stats("celery")["completed"] == 2)
+        assert shop.count("through") == 1
+    finally:
+        shop.close()
+
+
+def test_tasks_go_on_through_an_outage_that_is_longer_than_the_deadline(
+    tmp_path: Path, own_member: Member, namespace: str
+) -> None:
+    shop = StoreShop(tmp_path, own_member.endpoint, namespace, f"&deadline={LEASE}")
+    try:
+        shop.worker("-E")
+        through = shop.send("run", "through", 0, "gate")
+        until(lambda: shop.count("through"))
+        own_member.kill()
+        log = tmp_path / "0.log"
+        until(lambda: log.read_text().count("could not be extended") > 1, "the end of several deadlines")
+        assert own_member.start()
+        shop.open("gate")
+        assert shop.send("add", 3, 4).get(timeout=PATIENCE) == 7
+        assert through.get(timeout=PATIENCE) == 1
+        until(lambda: shop.store.stats("celery")["completed"] == 2)
+        assert shop.count("through") == 1
+    finally:
+        shop.close()
+
+
+@pytest.fixture
+def connection(member: Member, namespace: str) -> Iterator[Any]:
+    with Connection(f"taskstore+http://{member.endpoint}/{namespace}") as connection:
+        yield connection
+
+
+def test_queues_may_have_any_name(connection: Any, store: Store) -> None:
+    for name in ("high priority", "ada@example.com", "-", "größe", "x" * 200, "orders"):
+        with connection.SimpleQueue(name) as queue:
+            queue.put({"to": name})
+            message = queue.get(timeout=PATIENCE)
+            assert message.payload == {"to": name}
+            message.ack()
+    assert "orders" in {queue.name for queue in store.queues()}
+
+
+def test_a_message_that_is_put_back_comes_again_and_says_so(connection: Any) -> None:
+    with connection.SimpleQueue("orders") as queue:
+        queue.put({"apples": 2}, headers={"id": "order-7"})
+        first = queue.get(timeout=PATIENCE)
+        assert not first.delivery_info.get("redelivered")
+        first.requeue()
+        again = queue.get(timeout=PATIENCE)
+        assert (again.payload, again.headers["id"]) == ({"apples": 2}, "order-7")
+        assert again.delivery_info["redelivered"]
+        again.ack()
+
+
+def test_a_rejected_message_is_dead_lettered_with_its_payload(connection: Any, store: Store) -> None:
+    with connection.SimpleQueue("orders") as queue:
+        queue.put({"apples": 2})
+        queue.get(timeout=PATIENCE).reject()
+        until(lambda: store.tasks("orders")[0].is_finished)
+        [task] = store.tasks("orders", full=True)
+        assert (task.state, task.error) == ("DISCARDED", "the consumer rejected the message")
+        store.run_now(task.id)
+        assert queue.get(timeout=PATIENCE).payload == {"apples": 2}
+
+
+def test_a_dropped_connection_keeps_only_the_tasks_that_run(
+    member: Member, namespace: str, store: Store
+) -> None:
+    """Celery drops a broken connection so, and forgets the tasks that no process has begun."""
+    got = []
+    connection = Connection(f"taskstore+http://{member.endpoint}/{namespace}?lease={LEASE}")
+    consumer = connection.Consumer([Queue("orders")], callbacks=[lambda _, message: got.append(message)])
+    connection.Producer().publish("runs", routing_key="orders")
+    connection.Producer().publish("waits", routing_key="orders")
+    consumer.consume()
+    while len(got) < 2:
+        connection.drain_events(timeout=PATIENCE)
+    running = got.pop(0)
+    got.clear()
+    connection.collect()
+    connection.close()
+    until(lambda: store.stats("orders")["available"] == 1, "the return of the waiting task")
+    assert store.stats("orders")["running"] == 1
+    running.ack()
+    until(lambda: store.stats("orders")["completed"] == 1)
+    assert store.stats("orders")["abandoned_total"] == 0
+
+
+def test_a_payload_of_another_program_is_discarded_with_the_reason(connection: Any, store: Store) -> None:
+    store.create("orders", "no message", id="strange")
+    with connection.SimpleQueue("orders") as queue:
+
+        def is_discarded() -> bool:
+            with pytest.raises(queue.Empty):
+                queue.get(timeout=0.1)
+            return store.get("strange").state == "DISCARDED"
+
+        until(is_discarded)
+    assert "no message of Celery" in store.get("strange").error
+
+
+@pytest.mark.parametrize(
+    ("url", "error"),
+    [
+        ("taskstore+http://ada:secret@localhost", "no user and password"),
+        ("taskstore+http://localhost?leese=3", "unknown option 'leese'"),
+        ("taskstore+http://localhost?lease=soon", "lease must be a number of seconds above 0, and is 'soon'"),
+        ("taskstore+http://localhost?ca_file=/none", "does not use TLS"),
+    ],
+)
+def test_a_wrong_url_says_what_is_wrong(url: str, error: str) -> None:
+    with pytest.raises(ValueError, match=error):
+        Address.read(url, {})
+
+
+def test_the_url_takes_what_a_client_takes() -> None:
+    options = {"namespace": "shop", "server_name": "demo", "token_file": "/none"}
+    query = "&".join(f"{name}={value}" for name, value in options.items())
+    assert dict(Address.read(f"taskstore+http://localhost?{query}", {}).store).items() >= options.items()
+
+
+def test_expired_queues_are_removed_with_their_messages(
+    connection: Any, store: Store, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    exchange = Exchange("news", type="fanout")
+    publish: Callable[..., object] = connection.Producer(exchange=exchange).publish
+    Queue("kept", exchange)(connection).declare()
+    Queue("mailbox", exchange, expires=10)(connection).declare()
+    publish("first")
+    assert store.stats("mailbox")["available"] == store.stats("kept")["available"] == 1
+    now = bindings.time.time()
+    monkeypatch.setattr(bindings.time, "time", lambda: now + 3600)
+    publish("second")
+    assert (store.stats("mailbox")["available"], store.stats("kept")["available"]) == (0, 2)

@@ -1,0 +1,117 @@
+"""Parents and children that are created together, in more requests than one."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import pytest
+from rbac import Guarded
+
+from taskstore import BatchError, Complete, NewTask, NotAllowedError, Store
+from taskstore.client.batching import Creates
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from conftest import Member
+
+    from taskstore.transport.retry import Answer, NoAnswer, Send
+
+
+class Interrupted(Store):
+    """A store whose workers are quicker than a producer, which can die between two requests."""
+
+    requests_max = 1_000
+
+    def _send(self, send: Send) -> Answer | NoAnswer:
+        if send.url.endswith("tasks:batch"):
+            if self.requests_max == 0:
+                raise KeyboardInterrupt
+            self.requests_max -= 1
+            finish(self)
+        return super()._send(send)
+
+
+def finish(store: Store) -> list[str]:
+    """Do all tasks that are available now."""
+    done = []
+    while tasks := store.claim("parts", tasks_max=1_000):
+        store.settle([(task, Complete()) for task in tasks])
+        done += [task.id for task in tasks]
+    return done
+
+
+def family(name: str, count: int) -> list[NewTask]:
+    parts = [NewTask(number, id=f"{name}-{number}", parent=name) for number in range(count)]
+    return [NewTask(id=name), *parts]
+
+
+def test_a_parent_waits_for_the_children_of_all_requests(member: Member, namespace: str) -> None:
+    with Interrupted(member.endpoint, namespace=namespace) as store:
+        # The last parent would end the first request, and its children begin the next one.
+        tasks = [*family("a", 997), *family("b", 1_100)]
+        created = store.create_many("parts", tasks)
+        assert [one.id for one in created] == [task.id for task in tasks]
+        assert (store.get("a").children, store.get("b").state) == (0, "PENDING")
+        done = finish(store)
+        assert done[-1] == "b"
+        assert store.get("b").children_failed == 0
+        assert store.stats("parts")["completed"] == len(tasks)
+
+
+def test_a_producer_that_died_can_create_the_same_family_again(member: Member, namespace: str) -> None:
+    with Interrupted(member.endpoint, namespace=namespace) as store:
+        store.requests_max = 2
+        with pytest.raises(KeyboardInterrupt):
+            store.create_many("parts", family("report", 2_500))
+        finish(store)
+        assert store.get("report").state == "PENDING"
+        store.requests_max = 100
+        again = store.create_many("parts", family("report", 2_500))
+        assert [one.existed for one in again] == [True] * 2_000 + [False] * 501
+        assert finish(store)[-1] == "report"
+        assert all(one.existed for one in store.create_many("parts", family("report", 2_500)))
+
+
+def test_a_family_is_not_begun_without_the_right_to_finish_it(tmp_path: Path) -> None:
+    rules = """[
+      {to: [{token: web}], may: [Create, Read], queues: [parts]},
+      {to: [{token: web}], may: [Manage], queues: [others]},
+      {to: [{token: planner}], may: [Create, Manage], queues: [parts]}]"""
+    guarded = Guarded(tmp_path, rules)
+    try:
+        with Store(guarded.endpoint, token_file=guarded.token_file("web")) as store:
+            with pytest.raises(
+                NotAllowedError, match=r"Manage on queue parts.*children take several requests"
+            ):
+                store.create_many("parts", family("large", 1_000))
+            assert store.stats("parts")["created_total"] == 0
+            store.create_many("parts", family("small", 999))
+            with Store(guarded.endpoint, token_file=guarded.token_file("planner")) as planner:
+                planner.create_many("parts", family("large", 1_000))
+            assert store.stats("parts")["available"] == 1_999
+    finally:
+        guarded.kill()
+
+
+def test_a_child_that_cannot_be_freed_is_named(member: Member, namespace: str) -> None:
+    class Disturbed(Store):
+        def _send(self, send: Send) -> Answer | NoAnswer:
+            if b'"ids"' in (send.content or b""):
+                self.delete_task("report-0")
+            return super()._send(send)
+
+    with Disturbed(member.endpoint, namespace=namespace) as store, pytest.raises(BatchError) as refused:
+        store.create_many("parts", family("report", 1_000))
+    assert refused.value.errors == [refused.value.results[1]]
+    assert refused.value.errors[0].reason == "TASK_NOT_FOUND"
+
+
+def test_the_last_of_a_line_of_first_children_is_held() -> None:
+    line = [NewTask(id="a"), NewTask(id="b", parent="a"), NewTask(id="c", parent="b")]
+    others = [NewTask(parent="a") for _ in range(1_000)]
+    assert Creates.plan([*line, *others]).held == [2]
+    assert Creates.plan([*line, *others[:997]]).held == []
+    requests, held = Creates.plan([line[0], *others, line[1], NewTask(parent="b", start=60), line[2]])
+    assert requests[1][-3:] == [1_001, 1_003, 1_002]
+    assert held == [1]

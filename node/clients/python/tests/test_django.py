@@ -1,0 +1,197 @@
+"""Tasks of Django on a real store. Django 6, the first with tasks, needs Python 3.12."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+from datetime import timedelta
+from typing import TYPE_CHECKING, Any
+
+import pytest
+from conftest import PATIENCE, until
+from rbac import Guarded, of_page
+
+from taskstore import Store
+
+pytest.importorskip("django.tasks", reason="this Python has no Django 6")
+
+from django.conf import settings
+from django.core.exceptions import ImproperlyConfigured
+from django.tasks import task_backends
+from django.utils import timezone
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from pathlib import Path
+
+    from conftest import Member
+
+SETTINGS = """
+import json, os
+
+INSTALLED_APPS = ["taskstore.django"]
+DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}}
+SECRET_KEY = "a key for tests"
+USE_TZ = True
+TASKS = {
+    "default": {
+        "BACKEND": "taskstore.django.Backend",
+        "QUEUES": ["default", "bills and mails"],
+        "OPTIONS": {"endpoints": os.environ["ENDPOINT"], "namespace": "django"},
+    },
+    "patient": {
+        "BACKEND": "taskstore.django.Backend",
+        "OPTIONS": {"endpoints": os.environ["ENDPOINT"], "namespace": "django", "attempts_max": 3},
+    },
+    "guarded": {"BACKEND": "taskstore.django.Backend", "OPTIONS": json.loads(os.environ["GUARDED"])},
+}
+"""
+TASKS = """
+from django.tasks import task
+
+@task
+def add(a, b):
+    return a + b
+
+@task(queue_name="bills and mails", takes_context=True, priority=50)
+def divide(context, a, b=0):
+    return [context.attempt, a / b]
+
+@task(backend="patient")
+async def coroutine():
+    return "done"
+"""
+
+
+@pytest.fixture(scope="module")
+def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Guarded]:
+    """A store with the rules of the manual, and one for the test to look at it."""
+    rules = of_page("celery.md", "django-worker") + "- {to: [{token: test}], may: [Read]}"
+    member = Guarded(tmp_path_factory.mktemp("rules"), rules)
+    yield member
+    member.kill()
+
+
+def options(guarded: Guarded, name: str) -> str:
+    return json.dumps({"endpoints": guarded.endpoint, "token_file": str(guarded.token_file(name))})
+
+
+@pytest.fixture(scope="module")
+def shop(tmp_path_factory: pytest.TempPathFactory, member: Member, guarded: Guarded) -> Iterator[Path]:
+    """A project, which this process uses as a web server does."""
+    folder = tmp_path_factory.mktemp("site")
+    (folder / "shop_settings.py").write_text(SETTINGS)
+    (folder / "shop_tasks.py").write_text(TASKS)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("ENDPOINT", member.endpoint)
+        patch.setenv("GUARDED", options(guarded, "web"))
+        patch.setenv("DJANGO_SETTINGS_MODULE", "shop_settings")
+        patch.syspath_prepend(folder)
+        import django  # noqa: PLC0415
+
+        django.setup()
+        yield folder
+        for alias in settings.TASKS:
+            task_backends[alias].store.close()
+
+
+@pytest.fixture
+def worker(shop: Path, guarded: Guarded, request: pytest.FixtureRequest) -> Iterator[subprocess.Popen[bytes]]:
+    """The worker, as `manage.py` starts it."""
+    variables = os.environ | {
+        "PYTHONPATH": os.pathsep.join(sys.path),
+        "GUARDED": options(guarded, "django-worker"),
+    }
+    with (shop / "worker.log").open("wb") as log:
+        command = [sys.executable, "-m", "django", "taskstore_worker", *getattr(request, "param", ())]
+        worker = subprocess.Popen(command, env=variables, cwd=shop, stdout=log, stderr=log)
+    yield worker
+    worker.kill()
+    worker.wait()
+    sys.stdout.write((shop / "worker.log").read_text())
+
+
+def ended(result: Any) -> Any:
+    """Wait until a task is finished."""
+
+    def is_finished() -> bool:
+        result.refresh()
+        return bool(result.is_finished)
+
+    until(is_finished)
+    return result
+
+
+def test_tasks_give_results_and_errors(worker: subprocess.Popen[bytes]) -> None:
+    import shop_tasks  # noqa: PLC0415
+
+    sent = shop_tasks.add.enqueue(1, b=2)
+    assert sent.status == "READY"
+    done = ended(sent)
+    assert (done.return_value, done.status, done.attempts, done.errors) == (3, "SUCCESSFUL", 1, [])
+    assert done.enqueued_at <= done.started_at <= done.finished_at
+    found = shop_tasks.add.get_result(sent.id)
+    assert (found.args, found.kwargs, found.return_value) == ([1], {"b": 2}, 3)
+
+    assert ended(shop_tasks.divide.enqueue(6, b=3)).return_value == [1, 2.0]
+    failed = ended(shop_tasks.divide.enqueue(6))
+    assert (failed.status, failed.attempts, failed.args) == ("FAILED", 1, [6])
+    assert failed.errors[0].exception_class is ZeroDivisionError
+    assert "shop_tasks.py" in failed.errors[0].traceback
+
+    start = timezone.now().replace(microsecond=0) + timedelta(seconds=2)
+    later = shop_tasks.add.using(run_after=start).enqueue(3, 4)
+    assert ended(later).return_value == 7
+    assert later.started_at >= start
+    assert ended(shop_tasks.coroutine.enqueue()).return_value == "done"
+
+    worker.terminate()
+    assert worker.wait(PATIENCE) == 0
+
+
+@pytest.mark.usefixtures("worker")
+def test_a_result_has_its_task_as_it_was_enqueued() -> None:
+    import shop_tasks  # noqa: PLC0415
+
+    for changed in (
+        shop_tasks.add.using(queue_name="bills and mails", priority=7, run_after=timezone.now()),
+        shop_tasks.coroutine.using(backend="default"),
+    ):
+        sent = changed.enqueue(*([1, 2] if changed.name == "add" else []))
+        assert sent.task == changed.get_result(sent.id).task == changed
+        assert ended(sent).status == "SUCCESSFUL"
+        assert changed.get_result(sent.id).task == changed
+
+
+@pytest.mark.parametrize("worker", [["--backend=guarded"]], indirect=True)
+@pytest.mark.usefixtures("worker")
+def test_a_project_needs_only_the_rights_of_the_page(guarded: Guarded) -> None:
+    import shop_tasks  # noqa: PLC0415
+
+    sent = shop_tasks.add.using(backend="guarded").enqueue(1, b=2)
+    assert (sent.status, sent.args, sent.kwargs, sent.backend) == ("READY", [1], {"b": 2}, "guarded")
+    with Store(guarded.endpoint, token_file=guarded.token_file("test")) as store:
+        assert store.result(sent.id, PATIENCE)["value"] == 3
+
+
+def test_the_highest_priority_comes_first(shop: Path) -> None:  # noqa: ARG001
+    import shop_tasks  # noqa: PLC0415
+
+    store = task_backends["default"].store
+    priorities = {}
+    for priority in (-100, -1, 0, 1, 100):
+        sent = shop_tasks.add.using(priority=priority, run_after=timezone.now() + timedelta(days=1)).enqueue(
+            1, 2
+        )
+        priorities[priority] = store.get(sent.id).priority
+    assert priorities == {-100: 9, -1: 5, 0: 4, 1: 4, 100: 0}
+
+
+def test_an_unknown_option_is_named(shop: Path) -> None:  # noqa: ARG001
+    backend = type(task_backends["default"])
+    with pytest.raises(
+        ImproperlyConfigured, match="unknown option 'endpoint'; there are attempts_max, ca_file"
+    ):
+        backend("default", {"OPTIONS": {"endpoint": "localhost"}})

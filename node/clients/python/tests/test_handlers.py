@@ -1,0 +1,206 @@
+"""Handlers that go wrong in ways that must not spread, and the turns of their queues."""
+
+from __future__ import annotations
+
+import asyncio
+import datetime
+import sys
+from collections import Counter
+from typing import TYPE_CHECKING, Any
+
+import pytest
+from conftest import until
+from test_worker import at_work
+
+from taskstore import Complete, Failure, Release, Store, Task, TaskFailedError, Worker
+from taskstore.worker.weights import Turns
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from conftest import Program
+
+
+async def exits() -> None:
+    sys.exit("no such option")
+
+
+async def exits_in_a_task() -> None:
+    await asyncio.gather(exits(), asyncio.sleep(0))
+
+
+@pytest.mark.parametrize("how", [exits, exits_in_a_task])
+def test_an_exit_in_a_coroutine_ends_one_attempt(store: Store, how: Callable[[], Any]) -> None:
+    worker = Worker(store)
+    others = [0]
+
+    @worker.handler("mail")
+    async def send(task: Task) -> str:
+        if task.payload == "exit":
+            await how()
+        if task.payload == "long":
+            others[0] += 1
+            await asyncio.sleep(1)
+        return "sent"
+
+    with at_work(worker):
+        long = store.create("mail", "long", attempts_max=1).id
+        until(lambda: others == [1])
+        with pytest.raises(TaskFailedError, match="SystemExit: no such option"):
+            store.result(store.create("mail", "exit", attempts_max=1).id)
+        assert store.result(store.create("mail").id) == "sent"
+        assert store.result(long) == "sent", "a coroutine on the same loop goes on"
+
+
+def test_work_is_not_repeated_for_a_result_that_cannot_be_kept(store: Store) -> None:
+    worker = Worker(store)
+    store.set_queue("mail", retry_first=0.01, retry_max=0.01)
+    runs: Counter[str] = Counter()
+    results = {
+        "not a number": float("nan"),
+        "no JSON": datetime.datetime.now(datetime.timezone.utc),
+        "too large": "x" * 100_000,
+        "much too large": "x" * 10_000_000,
+    }
+
+    @worker.handler("mail")
+    def send(task: Task) -> object:
+        runs[task.payload] += 1
+        return results[task.payload]
+
+    @worker.handler("async")
+    async def send_too(task: Task) -> object:
+        return send(task)
+
+    with at_work(worker):
+        ids = {name: store.create("mail", name).id for name in results}
+        for name, what in [
+            ("not a number", "result cannot be kept: ValueError: Out of range float"),
+            ("no JSON", "result cannot be kept: TypeError: Object of type datetime"),
+            ("too large", "TOO_LARGE"),
+            ("much too large", "TOO_LARGE"),
+        ]:
+            with pytest.raises(TaskFailedError, match=what):
+                store.result(ids[name])
+        with pytest.raises(TaskFailedError, match="result cannot be kept"):
+            store.result(store.create("async", "no JSON").id)
+    assert runs == {name: 1 + (name == "no JSON") for name in results}
+
+
+def test_what_is_not_a_result_is_not_taken_for_one(store: Store) -> None:
+    worker = Worker(store)
+    returns = {"failure": Failure("no apples"), "complete": Complete("sent"), "map": map(str, "ab")}
+    worker.handler("mail")(lambda task: returns[task.payload])
+    with at_work(worker):
+        assert store.result(store.create("mail", "complete").id) == "sent"
+        for payload, error in [
+            ("failure", "no apples"),
+            ("map", "returned a map, whose work nobody has done"),
+        ]:
+            task_id = store.create("mail", payload).id
+            until(lambda task_id=task_id: store.get(task_id).error)
+            task = store.get(task_id)
+            assert (task.state, error in task.error) == ("RETRYABLE", True)
+
+
+class NoSuchAddressError(Failure):
+    """A failure of the program's own, which calls no `__init__` of ours."""
+
+    def __init__(self, address: str) -> None:
+        self.address = address
+
+
+def test_failures_of_a_program_are_its_own_classes(store: Store) -> None:
+    worker = Worker(store)
+
+    @worker.handler("mail")
+    def send(task: Task) -> None:
+        if task.payload == "soon":
+            raise Failure("later", retry_after="soon")  # type: ignore[arg-type]
+        raise NoSuchAddressError("ada@example")
+
+    with at_work(worker):
+        with pytest.raises(TaskFailedError, match="ada@example"):
+            store.result(store.create("mail", attempts_max=1).id)
+        with pytest.raises(TaskFailedError, match="TypeError"):
+            store.result(store.create("mail", "soon", attempts_max=1).id)
+
+
+def test_tasks_go_back_when_the_program_of_their_worker_ends(
+    store: Store, program: Callable[[str], Program]
+) -> None:
+    worker = program("""
+import asyncio
+from taskstore import Worker
+
+async def main():
+    worker = Worker(concurrency=1)  # No claim waits that could get the task back.
+    started = asyncio.Event()
+
+    @worker.handler("mail")
+    async def send(task):
+        started.set()
+        await asyncio.sleep(60)
+
+    serving = asyncio.create_task(worker.serve())
+    await started.wait()
+
+asyncio.run(main())
+""")
+    task_id = store.create("mail").id
+    assert worker.wait() == 0
+    task = store.get(task_id)
+    is_told = sys.version_info >= (3, 11)
+    assert (task.state, task.attempts) == (("AVAILABLE", 0) if is_told else ("RETRYABLE", 1))
+
+
+def test_queues_with_tasks_share_the_places_by_weight() -> None:
+    turns = Turns({"reports": 1, "mail": 3})
+    for _ in range(100):
+        turns.took(["reports"])
+    given: Counter[str] = Counter()
+    for _ in range(40):
+        given[turns.order()[0]] += 1
+        turns.took(turns.order()[:1])
+    assert given["reports"] in {9, 10}, "a queue that was empty has saved nothing up"
+    with pytest.raises(ValueError, match="the weight of the queue mail must be greater than 0, and is 0"):
+        Worker(Store()).handler("mail", weight=0)
+
+
+def test_a_mail_does_not_wait_for_all_reports(store: Store) -> None:
+    worker = Worker(store, concurrency=1)
+    done: list[str] = []
+
+    @worker.handler("reports")
+    def report(task: Task) -> None:
+        done.append(task.queue)
+        if len(done) == 3:
+            store.create("mail", id="mail")
+
+    @worker.handler("mail")
+    def send(task: Task) -> None:
+        done.append(task.queue)
+
+    store.create_many("reports", range(1_000))
+    with at_work(worker):
+        until(lambda: "mail" in done)
+    assert done.index("mail") < 500, "only what the worker has claimed already comes first"
+
+
+def test_a_release_may_be_a_class_of_the_program(store: Store) -> None:
+    class NotMineError(Release):
+        def __init__(self) -> None:
+            pass
+
+    worker = Worker(store)
+
+    @worker.handler("mail")
+    def send(task: Task) -> str:
+        seen.append(task.id)
+        if len(seen) == 1:
+            raise NotMineError
+        return "sent"
+
+    seen: list[str] = []
+    with at_work(worker):
+        assert store.result(store.create("mail").id) == "sent"

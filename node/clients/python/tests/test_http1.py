@@ -1,0 +1,72 @@
+"""Answers of a store and of proxies before it, as they arrive in pieces of any size."""
+
+from __future__ import annotations
+
+import pytest
+
+from taskstore.transport.http1 import Received, reading
+from taskstore.transport.retry import Answer
+
+OK = b"HTTP/1.1 200 OK\r\nRetry-After: 3\r\n"
+ANSWERS = {
+    "with a length": (OK + b"Content-Length: 7\r\n\r\n[1, 22]", b"[1, 22]", False),
+    "empty": (OK + b"content-length: 0\r\n\r\n", b"", False),
+    "in chunks": (
+        OK + b"Transfer-Encoding: chunked\r\n\r\n3;a=b\r\n[1,\r\n00A\r\n 22, 3333]\r\n0\r\nMore: 1\r\n\r\n",
+        b"[1, 22, 3333]",
+        False,
+    ),
+    "until the end": (OK + b"\r\n[1, 22]", b"[1, 22]", True),
+    "and no further one": (OK + b"connection: Close\r\ncontent-length: 2\r\n\r\n{}", b"{}", True),
+    "after another one": (
+        b"HTTP/1.1 103 Early Hints\r\nLink: a\r\n\r\n" + OK + b"content-length: 1\r\n\r\n1",
+        b"1",
+        False,
+    ),
+}
+
+
+def read(data: bytes, size: int) -> Received:
+    """Read an answer in pieces of this size, and then the end of the connection."""
+    steps = reading()
+    next(steps)
+    try:
+        for start in range(0, len(data), size):
+            steps.send(data[start : start + size])
+        steps.send(b"")
+    except StopIteration as end:
+        received: Received = end.value
+        return received
+    pytest.fail("the answer goes on after the end of the connection")
+
+
+@pytest.mark.parametrize("size", [1, 2, 7, 1_000])
+@pytest.mark.parametrize("kind", ANSWERS)
+def test_an_answer_is_read(kind: str, size: int) -> None:
+    data, content, is_last = ANSWERS[kind]
+    answer, was_last = read(data, size)
+    assert (answer.status, answer.headers["retry-after"], answer.content) == (200, "3", content)
+    assert was_last == is_last
+
+
+@pytest.mark.parametrize(
+    ("data", "error"),
+    [
+        (b"", "closed before the end"),
+        (OK, "closed before the end"),
+        (OK + b"content-length: 9\r\n\r\n{}", "closed before the end"),
+        (OK + b"content-length: -9\r\n\r\n{}", "a body of '-9' bytes"),
+        (OK + b"transfer-encoding: chunked\r\n\r\nxyz\r\n", "a body of 'xyz' bytes"),
+        (b"SSH-2.0-OpenSSH_9.2\r\n\r\n", "not one of HTTP/1.1: 'SSH-2.0"),
+        (b"HTTP/1.1 200 OK\r\n" + b"a: b\r\n" * 20_000, "headers of more than 65536 bytes"),
+    ],
+)
+def test_what_is_no_answer_is_an_error(data: bytes, error: str) -> None:
+    with pytest.raises(ConnectionError, match=error):
+        read(data, 1_000)
+
+
+def test_bytes_after_an_answer_end_the_connection() -> None:
+    assert read(OK + b"content-length: 2\r\n\r\n{}{}", 1_000) == Received(
+        Answer(200, {"retry-after": "3", "content-length": "2"}, b"{}"), is_last=True
+    )

@@ -1,0 +1,58 @@
+"""KEDA's scaler `metrics-api`, with the manifest of docs/queues.md: the same request, without KEDA."""
+
+from __future__ import annotations
+
+import json
+import re
+import urllib.error
+import urllib.request
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import pytest
+from rbac import Guarded, of_page
+
+if TYPE_CHECKING:
+    from conftest import Member
+
+    from taskstore import Store
+
+PAGE = Path(__file__).parents[4] / "docs/queues.md"
+TRIGGER = re.compile(r"url: https://\S+?(/v1/\S+)\n\s+valueLocation: (\w+)")
+
+
+def test_keda_reads_how_much_work_there_is(member: Member, store: Store, namespace: str) -> None:
+    triggers = TRIGGER.findall(PAGE.read_text())
+    assert [place for _, place in triggers] == ["available", "running"]
+
+    def asked() -> list[float]:
+        values = []
+        for path, place in triggers:
+            url = f"http://{member.endpoint}{path.replace('/default/', f'/{namespace}/')}"
+            with urllib.request.urlopen(urllib.request.Request(url), timeout=10) as answer:
+                assert answer.status == 200
+                # KEDA accepts a number, and a text only if it is a quantity of Kubernetes.
+                value = json.loads(answer.read())[place]
+                assert type(value) is int
+                values.append(value)
+        return values
+
+    assert asked() == [0, 0], "without tasks, and before the first one, all workers may end"
+    store.create_many("mail", range(5))
+    store.claim("mail", tasks_max=2)
+    assert asked() == [3, 2]
+
+
+def test_keda_shows_its_token_to_a_store_with_rules(tmp_path: Path) -> None:
+    guarded = Guarded(tmp_path, of_page("queues.md", "keda"))
+    try:
+        for path, place in TRIGGER.findall(PAGE.read_text()):
+            request = urllib.request.Request(f"http://{guarded.endpoint}{path}")
+            with pytest.raises(urllib.error.HTTPError, match="401") as refused:
+                urllib.request.urlopen(request)  # noqa: S310
+            refused.value.close()
+            request.add_header("Authorization", f"Bearer {guarded.token_file('keda').read_text()}")
+            with urllib.request.urlopen(request) as answer:  # noqa: S310
+                assert json.load(answer)[place] == 0
+    finally:
+        guarded.kill()

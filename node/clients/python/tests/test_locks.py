@@ -1,0 +1,73 @@
+"""What a holder knows of its lock while the store does not answer."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import signal
+import time
+from types import SimpleNamespace
+from typing import TYPE_CHECKING
+
+import pytest
+from conftest import LEASE, until
+
+from taskstore import AsyncStore, LeaseLostError, Store
+from taskstore.client import locks
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from conftest import Member
+
+LONG_LEASE = 3_600.0
+
+
+def silence(member: Member) -> None:
+    """Let a member take requests and never answer, as behind a cut network."""
+    os.kill(member.process.pid, signal.SIGSTOP)
+
+
+@pytest.fixture
+def near_the_end(monkeypatch: pytest.MonkeyPatch) -> Callable[[], None]:
+    """Sets the clock of locks to a moment at which no long lease of this test has ended."""
+    moment = time.monotonic() + 0.99 * LONG_LEASE
+    return lambda: monkeypatch.setattr(locks, "time", SimpleNamespace(monotonic=lambda: moment))
+
+
+def test_a_holder_knows_that_its_lock_is_lost_before_the_lease_ends(
+    own_member: Member, near_the_end: Callable[[], None]
+) -> None:
+    store = Store(own_member.endpoint)
+    with pytest.raises(LeaseLostError), store.lock("leader", lease=LONG_LEASE) as lock:  # noqa: PT012
+        silence(own_member)
+        assert not lock.is_lost
+        near_the_end()
+        assert lock.is_lost
+    store.close()
+
+
+def test_a_holder_on_asyncio_knows_it_too(own_member: Member, near_the_end: Callable[[], None]) -> None:
+    async def hold() -> None:
+        async with AsyncStore(own_member.endpoint) as store, store.lock("leader", lease=LONG_LEASE) as lock:
+            silence(own_member)
+            assert not lock.is_lost
+            near_the_end()
+            assert lock.is_lost
+
+    with pytest.raises(LeaseLostError):
+        asyncio.run(hold())
+
+
+def test_a_lock_that_was_lost_stays_so_when_the_store_answers_again(
+    own_member: Member, caplog: pytest.LogCaptureFixture
+) -> None:
+    store = Store(own_member.endpoint)
+    said: Callable[[], bool] = lambda: "the lock leader is lost" in caplog.messages  # noqa: E731
+    with pytest.raises(LeaseLostError), store.lock("leader", lease=LEASE) as lock:  # noqa: PT012
+        silence(own_member)
+        until(said)
+        os.kill(own_member.process.pid, signal.SIGCONT)
+        store.put("other", "The store answers.")
+        assert lock.is_lost
+    store.close()

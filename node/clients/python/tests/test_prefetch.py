@@ -1,0 +1,42 @@
+"""How many tasks a worker claims ahead."""
+
+from __future__ import annotations
+
+import time
+
+import pytest
+
+from taskstore.worker import prefetch
+from taskstore.worker.prefetch import Reserve
+
+
+def test_short_tasks_are_claimed_ahead_and_long_ones_are_not(monkeypatch: pytest.MonkeyPatch) -> None:
+    now = time.monotonic()
+    tasks: Reserve[int] = Reserve()
+
+    def claim(places: int, ended: int, seconds: float) -> int:
+        """End tasks in this time, claim what there is room for, and return how many that are."""
+        nonlocal now
+        for _ in range(ended):
+            tasks.ended()
+        now += seconds
+        monkeypatch.setattr(prefetch.time, "monotonic", lambda: now)
+        room = tasks.room(places)
+        tasks.add(list(range(room)), room, now - 0.002, lease=30)
+        return len(list(tasks.take(room)))
+
+    assert claim(2, 0, 1) == 2, "at first, only what can begin"
+    assert claim(2, 2, 0.004) == 2
+    assert claim(2, 2, 0.004) > 20, "500 tasks end in a second"
+    assert claim(2, 2, 10) > 20
+    assert claim(2, 2, 10) == 2, "tasks take ten seconds"
+
+
+def test_tasks_that_wait_too_long_are_given_back() -> None:
+    tasks: Reserve[str] = Reserve()
+    before = time.monotonic()
+    tasks.add(["one", "two"], 2, before, lease=30)
+    assert list(tasks.take(1)) == ["one"]
+    assert list(tasks.late(before)) == []
+    assert list(tasks.late(time.monotonic() + prefetch.WAIT_SECONDS)) == ["two"]
+    assert tasks.room(0) == 0

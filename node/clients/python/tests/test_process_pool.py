@@ -1,0 +1,100 @@
+"""Tasks that are sent to a process before it can begin them."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+from typing import TYPE_CHECKING, TypeAlias
+
+import notes
+import pytest
+from conftest import PATIENCE, until
+
+from taskstore import Failure, Release, Task
+from taskstore.task import Complete, Outcome
+from taskstore.worker.process_pool import Processes
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
+    from taskstore.worker.executors import Handler, Run
+
+Start: TypeAlias = "Callable[[Handler, str], Run]"
+
+
+def in_one_process(path: Path, steps: Callable[[Start], Awaitable[None]]) -> list[str]:
+    """Take these steps once a process gets tasks ahead. Return what its handlers have noted since."""
+
+    async def take() -> None:
+        pool = Processes(1)
+        await pool.start()
+
+        def start(handler: Handler, payload: str) -> Run:
+            return pool.run(handler, Task(id=str(path), queue="notes", payload=payload))
+
+        try:
+            for _ in range(3):
+                await outcomes([start(notes.note, "") for _ in range(20)])
+            await asyncio.to_thread(path.unlink)
+            await steps(start)
+        finally:
+            pool.close()
+
+    asyncio.run(asyncio.wait_for(take(), 2 * PATIENCE))
+    return path.read_text().split()
+
+
+def has_notes(path: Path) -> bool:
+    return path.exists() and bool(path.read_text())
+
+
+async def outcomes(runs: list[Run]) -> list[Outcome]:
+    return await asyncio.gather(*(asyncio.wrap_future(run.ended) for run in runs))
+
+
+def test_tasks_behind_a_long_one_can_be_left(tmp_path: Path) -> None:
+    gate = tmp_path / "gate"
+    gate.touch()
+
+    async def steps(start: Start) -> None:
+        runs = [start(notes.wait, str(gate)), *(start(notes.note, str(number)) for number in range(9))]
+        await asyncio.to_thread(until, lambda: has_notes(tmp_path / "notes"))
+        assert [run.leave() for run in runs] == [False, *[True] * 9]
+        runs.append(start(notes.note, "later"))
+        gate.unlink()
+        first, *left, last = await outcomes(runs)
+        assert isinstance(first, Complete)
+        assert all(isinstance(outcome, Release) for outcome in left)
+        assert isinstance(last, Complete)
+
+    assert in_one_process(tmp_path / "notes", steps) == [str(gate), "later"]
+
+
+@pytest.mark.parametrize("place", [0, 3])
+def test_a_crash_fails_one_task_and_those_behind_it_run_in_another_process(
+    tmp_path: Path, place: int
+) -> None:
+    async def steps(start: Start) -> None:
+        runs = [start(notes.crash if number == place else notes.note, str(number)) for number in range(9)]
+        failed = (await outcomes(runs))[place]
+        assert isinstance(failed, Failure)
+        assert failed.error == "the process of the handler ended with exit code -9"
+
+    noted = in_one_process(tmp_path / "notes", steps)
+    assert noted == [str(number) for number in range(9) if number != place]
+
+
+def test_a_cancelled_task_takes_none_of_the_others_with_it(tmp_path: Path) -> None:
+    gate = tmp_path / "gate"
+    gate.touch()
+
+    async def steps(start: Start) -> None:
+        runs = [start(notes.wait, str(gate)), *(start(notes.note, str(number)) for number in range(9))]
+        await asyncio.to_thread(until, lambda: has_notes(tmp_path / "notes"))
+        runs[4].cancel()
+        runs[0].cancel()
+        ends = await outcomes(runs)
+        assert [isinstance(end, Release) for end in ends] == [number in {0, 4} for number in range(10)]
+
+    noted = in_one_process(tmp_path / "notes", steps)
+    assert noted == [str(gate), *(str(number) for number in range(9) if number != 3)]

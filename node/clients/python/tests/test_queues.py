@@ -1,0 +1,116 @@
+from __future__ import annotations
+
+import json
+from datetime import timedelta
+from typing import TYPE_CHECKING
+
+import pytest
+
+from taskstore import Create, Failure, NewTask, Store, StoreError, TaskNotFoundError
+from taskstore.transport.retry import Answer
+
+if TYPE_CHECKING:
+    from taskstore.transport.retry import Send
+
+
+def test_a_paused_queue_gives_no_tasks(store: Store) -> None:
+    assert store.pause("mail").paused
+    task_id = store.create("mail").id
+    assert store.claim("mail") == []
+    assert store.get(task_id).waits_for == "PAUSE"
+    assert not store.resume("mail").paused
+    assert [task.id for task in store.claim("mail")] == [task_id]
+
+
+def test_the_rules_of_a_queue_change_one_by_one(store: Store) -> None:
+    store.set_queue("mail", running_max=1, keep=timedelta(days=2))
+    queue = store.set_queue("mail", starts_max=100, starts_per=60)
+    assert queue == store.queue("mail")
+    assert {name: value for name, value in queue.rules.items() if value} == {
+        "running_max": 1,
+        "keep": 172_800,
+        "starts_max": 100,
+        "starts_per": 60,
+    }
+    store.create_many("mail", "ab")
+    assert len(store.claim("mail", tasks_max=2)) == 1
+    assert store.queue("mail").stats["running"] == 1
+    with pytest.raises(StoreError, match="attempts_max must be 0 to 1000"):
+        store.set_queue("mail", attempts_max=1_001)
+
+
+def test_queues_are_listed_with_their_counts(store: Store) -> None:
+    store.create("mail-in", 1)
+    store.pause("mail-out")
+    store.create("photos", 1)
+    found = [(queue.name, queue.paused, queue.stats["available"]) for queue in store.queues("mail")]
+    assert found == [("mail-in", False, 1), ("mail-out", True, 0)]
+    assert len(store.queues(limit=2)) == 2
+
+
+def test_groups_take_turns(store: Store) -> None:
+    for group in ["ada", "ada", "ada", "grace"]:
+        store.create("mail", group=group)
+    assert [task.group for task in store.claim("mail", tasks_max=3)] == ["ada", "grace", "ada"]
+
+
+def test_a_task_waits_for_its_children_and_learns_how_many_failed(store: Store) -> None:
+    store.create_many("parts", [NewTask(id="report"), *(NewTask(n, parent="report") for n in range(2))])
+    store.write(Create("others", NewTask(id="last", parent="report")))
+    waiting = store.get("report")
+    assert (waiting.state, waiting.waits_for, waiting.children) == ("PENDING", "CHILDREN", 3)
+    first, second, last = store.claim("parts", tasks_max=5) + store.claim("others")
+    assert (first.parent, last.id) == ("report", "last")
+    store.complete(first)
+    store.settle([(second, Failure("no apples", discard=True)), (last, Failure("no pears", discard=True))])
+    [report] = store.claim("parts")
+    assert (report.id, report.children, report.children_failed) == ("report", 0, 2)
+
+
+def test_a_queue_is_deleted_with_its_tasks_only_on_request(store: Store) -> None:
+    store.set_queue("mail", running_max=1)
+    store.create("mail", id="a")
+    with pytest.raises(StoreError, match="1 tasks that are not finished"):
+        store.delete_queue("mail")
+    store.delete_queue("mail", with_tasks=True)
+    assert store.queues() == []
+    with pytest.raises(TaskNotFoundError):
+        store.get("a")
+
+
+class InterruptedDeletes(Store):
+    """Replays delete responses. A real store needs millions of tasks to run into its deadline."""
+
+    def __init__(self, *responses: dict[str, object]) -> None:
+        super().__init__("127.0.0.1:1")
+        self.responses = list(responses)
+
+    def _send(self, send: Send) -> Answer:
+        assert send.method == "DELETE"
+        empty = {"queue": "mail", "paused": False, "rules": {"running_max": 0}, "stats": {"created_total": 9}}
+        return Answer(200, {}, json.dumps(empty | self.responses.pop(0)).encode())
+
+
+@pytest.mark.parametrize(
+    "state",
+    ["pending", "scheduled", "available", "running", "retryable", "completed", "discarded", "cancelled"],
+)
+def test_delete_queue_repeats_until_no_task_remains(state: str) -> None:
+    store = InterruptedDeletes({"stats": {state: 5}}, {"stats": {state: 2}}, {})
+    store.delete_queue("mail", with_tasks=True)
+    assert store.responses == []
+
+
+@pytest.mark.parametrize("leftover", [{"paused": True}, {"rules": {"running_max": 1}}])
+def test_delete_queue_repeats_until_the_settings_are_cleared(leftover: dict[str, object]) -> None:
+    store = InterruptedDeletes({**leftover, "stats": {"available": 1}}, leftover, {})
+    store.delete_queue("mail", with_tasks=True)
+    assert store.responses == []
+
+
+@pytest.mark.parametrize("remaining", [5, 6])
+def test_delete_queue_raises_when_it_makes_no_progress(remaining: int) -> None:
+    store = InterruptedDeletes({"stats": {"available": 5}}, {"stats": {"available": remaining}})
+    with pytest.raises(StoreError, match=f"queue mail was not deleted: {remaining} tasks remain") as raised:
+        store.delete_queue("mail", with_tasks=True)
+    assert (raised.value.reason, raised.value.facts) == ("WRONG_STATE", {"queue": "mail"})

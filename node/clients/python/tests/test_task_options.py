@@ -1,0 +1,183 @@
+"""Labels, limits of time, progress and traces of tasks."""
+
+from __future__ import annotations
+
+import json
+import threading
+import time
+from datetime import datetime, timedelta, timezone
+from typing import TYPE_CHECKING
+
+import pytest
+from conftest import LEASE, PATIENCE, until
+from opentelemetry import trace
+from opentelemetry.sdk.trace import TracerProvider
+from opentelemetry.sdk.trace.export import SimpleSpanProcessor
+from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
+from test_worker import at_work
+
+from taskstore import Create, NewTask, Store, StoreError, Task, Worker
+from taskstore.transport.retry import Answer
+from taskstore.worker import executors
+
+if TYPE_CHECKING:
+    from conftest import Member
+
+    from taskstore.transport.retry import NoAnswer, Send
+
+
+def test_tasks_are_found_and_cancelled_by_their_labels(store: Store) -> None:
+    store.create("invoices", id="i-1", labels=["customer=1", "yearly"])
+    store.create("invoices", id="i-2", labels=["customer=2", "yearly"])
+    assert [task.id for task in store.tasks("invoices", labels="yearly")] == ["i-1", "i-2"]
+    assert [task.id for task in store.tasks("invoices", labels=["yearly", "customer=2"])] == ["i-2"]
+    assert store.act("CANCEL", "invoices", labels="customer=2") == 1
+    assert store.get("i-1").state == "AVAILABLE"
+
+
+def test_an_attempt_that_takes_too_long_is_cancelled_and_has_failed(store: Store) -> None:
+    worker = Worker(store, wait=1)
+
+    @worker.handler("slow")
+    def hang(task: Task) -> None:
+        worker.stop()
+        until(lambda: task.cancelled)
+
+    store.set_queue("slow", retry_first=60)
+    created = store.create("slow", run_max=LEASE)
+    worker.run()
+    # The worker may give up a moment before the store does.
+    until(lambda: store.get(created.id).state == "RETRYABLE")
+    failed = store.get(created.id)
+    assert (failed.attempts, failed.error) == (1, "the attempt took too long")
+
+
+def test_a_thread_that_hangs_loses_its_place_after_the_longest_run(store: Store) -> None:
+    worker = Worker(store, concurrency=1, grace=0)
+    hangs, is_over = threading.Event(), threading.Event()
+
+    @worker.handler("slow")
+    def work(task: Task) -> str:
+        if task.payload == "hang":
+            hangs.set()
+            is_over.wait()
+        return "done"
+
+    store.set_queue("slow", retry_first=0.01, retry_max=0.01)
+    with at_work(worker):
+        try:
+            hanging = store.create("slow", "hang", run_max=1)
+            assert hangs.wait(PATIENCE)
+            store.cancel(hanging.id)
+            assert store.result(store.create("slow").id, PATIENCE) == "done"
+        finally:
+            is_over.set()
+
+
+def test_only_so_many_threads_are_abandoned(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(executors, "ABANDONED_MAX", 1)
+    pool = executors.Threads(1)
+    threads: list[threading.Thread] = []
+    gates = [threading.Event(), threading.Event()]
+
+    def hang(task: Task) -> None:
+        threads.append(threading.current_thread())
+        gates[task.payload].wait()
+
+    first, second = (pool.run(hang, Task(id="a", queue="slow", payload=number)) for number in range(2))
+    until(lambda: threads)
+    assert first.abandon()
+    until(lambda: len(threads) == 2)
+    assert not second.abandon()
+    gates[0].set()
+    until(lambda: not threads[0].is_alive(), "the end of the abandoned thread")
+    assert second.abandon()
+    gates[1].set()
+    pool.close()
+
+
+def test_a_task_shows_its_limits_of_time(store: Store) -> None:
+    tomorrow = datetime.now(timezone.utc).replace(microsecond=0) + timedelta(days=1)
+    task = store.get(store.create("codes", run_max=1.5, start_by=tomorrow).id)
+    assert (task.run_max, task.start_by) == (1.5, tomorrow)
+    task = store.get(store.create("codes").id)
+    assert (task.run_max, task.start_by) == (0, None)
+
+
+def test_a_task_that_nobody_starts_in_time_is_discarded(store: Store) -> None:
+    created = store.create("codes", start_by=0.05)
+    time.sleep(0.1)
+    assert store.claim("codes") == []
+    assert store.get(created.id).state == "DISCARDED"
+
+
+def test_the_next_attempt_knows_how_far_the_last_one_was(store: Store) -> None:
+    worker = Worker(store, wait=1)
+    seen: list[str] = []
+
+    @worker.handler("imports")
+    def work(task: Task) -> None:
+        seen.append(task.progress)
+        if len(seen) == 1:
+            task.progress = "page 40"
+            message = "the connection is lost"
+            raise ConnectionError(message)
+        worker.stop()
+
+    store.set_queue("imports", retry_first=0.1)
+    store.create("imports")
+    worker.run()
+    assert seen == ["", "page 40"]
+
+
+@pytest.fixture(scope="module")
+def spans() -> InMemorySpanExporter:
+    exporter = InMemorySpanExporter()
+    provider = TracerProvider()
+    provider.add_span_processor(SimpleSpanProcessor(exporter))
+    trace.set_tracer_provider(provider)
+    return exporter
+
+
+def test_a_trace_goes_on_in_the_worker(store: Store, spans: InMemorySpanExporter) -> None:
+    worker = Worker(store, wait=1)
+
+    @worker.handler("mail")
+    def send(_: Task) -> None:
+        worker.stop()
+
+    with trace.get_tracer("shop").start_as_current_span("order") as order:
+        store.create("mail")
+    worker.run()
+    process = next(span for span in spans.get_finished_spans() if span.name == "process mail")
+    assert process.context.trace_id == order.get_span_context().trace_id
+    assert process.parent is not None
+    assert process.parent.span_id == order.get_span_context().span_id
+
+
+@pytest.mark.usefixtures("spans")
+@pytest.mark.parametrize(
+    ("status", "reason", "detail"),
+    [(501, "FEATURE_NOT_ACTIVE", "needs feature level 5"), (400, "INVALID_FIELD", "traceparent unknown")],
+)
+def test_a_store_without_traces_gets_the_tasks_all_the_same(
+    member: Member, namespace: str, status: int, reason: str, detail: str
+) -> None:
+    class Earlier(Store):
+        """`taskstore dev` begins at the highest level, so this refuses in place of an earlier store."""
+
+        def _send(self, send: Send) -> Answer | NoAnswer:
+            if any(name in (send.content or b"") for name in (b'"traceparent"', b'"labels"')):
+                return Answer(status, {}, json.dumps({"reason": reason, "detail": detail}).encode())
+            return super()._send(send)
+
+    with Earlier(member.endpoint, namespace=namespace) as store:
+        with trace.get_tracer("shop").start_as_current_span("order"):
+            store.create(reason, {"traceparent": "of the payload"})
+            store.create_many(reason, [2, 3])
+            store.write(Create(reason, NewTask(4)))
+            store.set_schedule("yearly", "reports", cron="0 0 1 1 *")
+            with pytest.raises(StoreError, match=reason):
+                store.create(reason, labels=["asked for"])
+        payloads = [task.payload for task in store.tasks(reason, full=True)]
+    assert payloads == [{"traceparent": "of the payload"}, 2, 3, 4]

@@ -1,0 +1,328 @@
+from __future__ import annotations
+
+import asyncio
+import signal
+import threading
+import time
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+import pytest
+from conftest import LEASE, PATIENCE, until
+
+from taskstore import AsyncStore, Failure, NewTask, Release, Store, StoreError, Task, TaskFailedError, Worker
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from conftest import Member, Program
+
+    from taskstore.transport.retry import Answer, NoAnswer, Send
+
+HEAD = """
+import os, signal, sys, time
+from taskstore import Task, Worker
+"""
+TAIL = """
+if __name__ == "__main__":
+    worker.run()
+    print("ended cleanly")
+"""
+
+
+@contextmanager
+def at_work(worker: Worker) -> Iterator[None]:
+    """Run a worker in a thread for as long as the block takes, and let it end cleanly."""
+    raised: list[BaseException] = []
+
+    def run() -> None:
+        try:
+            worker.run()
+        except BaseException as error:
+            raised.append(error)
+
+    thread = threading.Thread(target=run)
+    thread.start()
+    try:
+        yield
+    finally:
+        worker.stop()
+        thread.join(PATIENCE)
+    assert not thread.is_alive(), "the worker did not stop"
+    if raised:
+        raise raised[0]
+
+
+def test_functions_and_coroutines_do_the_tasks_of_their_queues(store: Store) -> None:
+    worker = Worker(store, name="tester")
+
+    @worker.handler("sums")
+    def add(task: Task) -> int:
+        return sum(task.payload)
+
+    @worker.handler("echo")
+    async def echo(task: Task) -> bytes:
+        await asyncio.sleep(0.01)
+        return bytes(task.payload)
+
+    with at_work(worker):
+        sums = store.create_many("sums", [[number, 1] for number in range(300)])
+        echoed = store.create("echo", b"hello")
+        assert [store.result(one.id) for one in sums] == [number + 1 for number in range(300)]
+        assert store.result(echoed.id) == b"hello"
+
+
+def test_a_handler_chooses_what_becomes_of_a_failed_task(store: Store) -> None:
+    worker = Worker(store)
+    seen: list[int] = []
+
+    @worker.handler("mail")
+    def send(task: Task) -> str:
+        seen.append(task.attempts)
+        match task.payload:
+            case "broken":
+                raise Failure("no such address", discard=True)
+            case "busy" if task.attempts == 1:
+                raise Failure("try later", retry_after=0.1)
+            case "not mine" if len(seen) < 3:
+                raise Release
+            case "large":
+                return "x" * 100_000
+            case "odd":
+                return 1 // 0  # type: ignore[return-value]
+        return "sent"
+
+    with at_work(worker):
+        broken = store.create("mail", "broken").id
+        with pytest.raises(TaskFailedError, match="no such address"):
+            store.result(broken)
+        assert store.result(store.create("mail", "busy").id) == "sent"
+        assert store.result(store.create("mail", "not mine").id) == "sent"
+        odd = store.create("mail", "odd", attempts_max=1).id
+        with pytest.raises(
+            TaskFailedError, match=r"ZeroDivisionError: .*by zero\n  File .*test_worker.py"
+        ) as failed:
+            store.result(odd)
+        assert failed.value.task.error.startswith("ZeroDivisionError: ")
+        # The store refuses the large result alone, although others are settled at the same time.
+        with pytest.raises(TaskFailedError, match="TOO_LARGE"):
+            store.result(store.create("mail", "large", attempts_max=1).id)
+
+
+def test_a_long_task_keeps_its_lease_even_if_its_coroutine_blocks_the_loop(store: Store) -> None:
+    worker = Worker(store)
+
+    @worker.handler("blocking")
+    async def block(_: Task) -> str:
+        time.sleep(LEASE + 1)  # noqa: ASYNC251
+        return "done"
+
+    @worker.handler("long")
+    def work(_: Task) -> str:
+        time.sleep(LEASE + 1)
+        return "done"
+
+    with at_work(worker):
+        ids = [store.create(queue, lease=LEASE).id for queue in ("blocking", "long")]
+        for task_id in ids:
+            assert store.result(task_id) == "done"
+            assert store.get(task_id).abandonments == 0
+
+
+def test_one_request_extends_the_leases_of_many_tasks(store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
+    worker = Worker(store, concurrency=50)
+    sent: list[str] = []
+    send = AsyncStore._send
+
+    async def count(self: AsyncStore, request: Send) -> Answer | NoAnswer:
+        sent.append(request.url.rpartition("/")[2])
+        return await send(self, request)
+
+    monkeypatch.setattr(AsyncStore, "_send", count)
+
+    @worker.handler("mail")
+    async def work(_: Task) -> None:
+        await asyncio.sleep(LEASE + 1)
+
+    with at_work(worker):
+        created = store.create_many("mail", [NewTask(lease=LEASE) for _ in range(50)])
+        for one in created:
+            store.result(one.id)
+    assert {task.abandonments for task in store.tasks("mail")} == {0}
+    assert len(sent) < 50, sent
+
+
+@pytest.mark.parametrize("kind", ["thread", "coroutine"])
+def test_a_handler_whose_lease_is_lost_is_cancelled(store: Store, kind: str) -> None:
+    worker = Worker(store, concurrency=1)
+    started = threading.Event()
+    ended: list[str] = []
+
+    @worker.handler("thread")
+    def work(task: Task) -> str:
+        if task.payload == "next":
+            return "done"
+        started.set()
+        until(lambda: task.cancelled)
+        ended.append("thread")
+        return "too late"
+
+    @worker.handler("coroutine")
+    async def wait(task: Task) -> str:
+        if task.payload == "next":
+            return "done"
+        started.set()
+        try:
+            await asyncio.sleep(600)
+        finally:
+            ended.append("coroutine")
+        return "too late"
+
+    with at_work(worker):
+        task_id = store.create(kind, lease=LEASE).id
+        assert started.wait(PATIENCE)
+        # The token is enough to end the lease.
+        store.complete(store.get(task_id), "by another")
+        until(lambda: ended == [kind])
+        assert store.result(task_id) == "by another"
+        assert store.result(store.create(kind, "next").id) == "done"
+
+
+def test_a_stop_lets_tasks_finish_and_releases_those_that_take_too_long(store: Store) -> None:
+    worker = Worker(store, grace=LEASE / 2)
+    started = threading.Barrier(3, timeout=PATIENCE)
+    may_end = {"quick": threading.Event(), "slow": threading.Event()}
+
+    @worker.handler("mail")
+    def work(task: Task) -> str:
+        started.wait()
+        may_end[task.payload].wait()
+        return "done"
+
+    with at_work(worker):
+        quick, slow = (store.create("mail", name).id for name in may_end)
+        started.wait()
+        worker.stop()
+        may_end["quick"].set()
+    may_end["slow"].set()
+    assert store.get(quick).result == "done"
+    left = store.get(slow)
+    assert (left.state, left.attempts, left.abandonments) == ("AVAILABLE", 0, 0)
+
+
+def test_a_worker_without_work_stops_at_once_and_leaves_no_claim(store: Store) -> None:
+    worker = Worker(store, wait=60)
+    worker.handler("mail")(lambda _: None)
+    with at_work(worker):
+        store.result(store.create("mail").id)
+        begin = time.monotonic()
+    assert time.monotonic() - begin < 30, "the worker does not wait for the end of its claim"
+    # The store learns a moment later that the connection of the claim is closed.
+    until(lambda: store.create("mail") and store.claim("mail"))
+
+
+def test_a_worker_that_can_never_work_says_why(store: Store) -> None:
+    worker = Worker(store)
+    with pytest.raises(ValueError, match="has no handler"):
+        worker.run()
+    worker.handler("No Queue")(lambda _: None)
+    with pytest.raises(StoreError, match="INVALID_FIELD"):
+        worker.run()
+
+
+def test_a_worker_within_a_program_on_asyncio_ends_with_it(store: Store) -> None:
+    worker = Worker(store)
+
+    @worker.handler("mail")
+    async def work(task: Task) -> int:
+        started.set()  # A handler may use what belongs to the program's loop.
+        await asyncio.sleep(task.payload)
+        return 1
+
+    started = asyncio.Event()
+
+    async def program() -> None:
+        serving = asyncio.create_task(worker.serve())
+        created = store.create("mail", 0.5)
+        await asyncio.wait_for(started.wait(), PATIENCE)
+        serving.cancel()
+        with pytest.raises(asyncio.CancelledError):
+            await serving
+        assert store.result(created.id) == 1
+
+    asyncio.run(program())
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+@pytest.mark.parametrize("processes", ["False", "True"])
+def test_a_signal_ends_a_worker_cleanly(
+    store: Store, program: Callable[[str], Program], processes: str, number: signal.Signals
+) -> None:
+    worker = program(f"""{HEAD}
+worker = Worker(processes={processes}, concurrency=2)
+
+@worker.handler("mail")
+def work(task: Task) -> str:
+    print("working", flush=True)
+    time.sleep(1)
+    return "done"
+{TAIL}""")
+    task_id = store.create("mail").id
+    until(worker.output.read_text)
+    worker.signal(number)
+    assert worker.wait() == 0
+    assert worker.output.read_text() == "working\nended cleanly\n"
+    assert store.get(task_id).result == "done"
+
+
+def test_a_worker_outlives_a_restart_of_the_store(own_member: Member) -> None:
+    store = Store(own_member.endpoint)
+    worker = Worker(store, concurrency=4)
+    is_back = threading.Event()
+    runs: list[int] = []
+
+    @worker.handler("mail")
+    def work(task: Task) -> int:
+        runs.append(task.payload)
+        if task.payload == 0:
+            is_back.wait(PATIENCE)
+        return int(task.payload)
+
+    with at_work(worker):
+        first = store.create("mail", 0).id
+        until(lambda: runs)
+        own_member.kill()
+        time.sleep(1)
+        assert own_member.start()
+        is_back.set()
+        more = store.create_many("mail", range(1, 50))
+        assert store.result(first) == 0
+        assert [store.result(one.id) for one in more] == list(range(1, 50))
+    assert sorted(runs) == list(range(50)), "no task ran twice"
+    store.close()
+
+
+def test_nothing_is_lost_when_worker_and_store_stop_and_start_again(own_member: Member) -> None:
+    store = Store(own_member.endpoint)
+    created = store.create_many("mail", range(10))
+    for grace, pause in ((0, 30), (25, 0)):
+        started = threading.Event()
+        worker = Worker(store, concurrency=3, grace=grace)
+
+        @worker.handler("mail")
+        def work(task: Task, started: threading.Event = started, pause: int = pause) -> int:
+            started.set()
+            until(lambda: task.cancelled or not pause)
+            if task.cancelled:
+                raise Release
+            return int(task.payload)
+
+        with at_work(worker):
+            assert started.wait(PATIENCE)
+            if not pause:
+                assert [store.result(one.id) for one in created] == list(range(10))
+        own_member.stop()
+        assert own_member.start()
+    tasks = store.tasks("mail")
+    assert {(task.state, task.abandonments) for task in tasks} == {("COMPLETED", 0)}
+    store.close()
