@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
-from conftest import Member, free_ports, program_of_the_store, until
+from conftest import Member, free_ports, taskstore_binary, until
 from redis import Redis, RedisError
 
 from taskstore import Store
@@ -73,7 +73,7 @@ class Cluster:
 
     def __init__(self, folder: Path) -> None:
         command = [
-            program_of_the_store(),
+            taskstore_binary(),
             "bench",
             "--rows=cycle",
             "--clients=4",
@@ -101,8 +101,8 @@ class Cluster:
     def _leader(self) -> int | None:
         for host, process in self._members().items():
             with suppress(OSError):
-                with urllib.request.urlopen(f"http://{host}:7403/metrics", timeout=1) as answer:
-                    if re.search(r"raft_leads(\{.*\})? 1$", answer.read().decode(), re.MULTILINE):
+                with urllib.request.urlopen(f"http://{host}:7403/metrics", timeout=1) as response:
+                    if re.search(r"raft_leads(\{.*\})? 1$", response.read().decode(), re.MULTILINE):
                         return process
         return None
 

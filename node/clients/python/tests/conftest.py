@@ -25,7 +25,7 @@ from taskstore import Store
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-PATIENCE = 120.0
+TIMEOUT = 120.0
 """How long a test waits for what has to come."""
 LEASE = 6.0
 """The shortest lease that a test may count on: the machine can stand still for two thirds of it."""
@@ -48,15 +48,15 @@ def _install_entry_points() -> None:
 _install_entry_points()
 
 
-def until(is_so: Callable[[], object], what: str = "it") -> None:
+def until(condition: Callable[[], object], what: str = "it") -> None:
     """Wait until something is so."""
-    deadline = time.monotonic() + PATIENCE
-    while not is_so():
-        assert time.monotonic() < deadline, f"{what} was not so after {PATIENCE} s"
+    deadline = time.monotonic() + TIMEOUT
+    while not condition():
+        assert time.monotonic() < deadline, f"{what} was not so after {TIMEOUT} s"
         time.sleep(0.02)
 
 
-def program_of_the_store() -> str:
+def taskstore_binary() -> str:
     """Return the program that the tests use."""
     return os.environ.get("TASKSTORE") or shutil.which("taskstore") or "taskstore"
 
@@ -70,7 +70,7 @@ class Member:
         for _ in range(5):
             self.port, self.health_port = free_ports(2)
             self.command = [
-                program_of_the_store(),
+                taskstore_binary(),
                 "dev",
                 *("--data-dir", str(folder)),
                 *("--client-port", str(self.port)),
@@ -93,8 +93,8 @@ class Member:
 
     def _is_ready(self) -> bool:
         try:
-            with urllib.request.urlopen(f"http://127.0.0.1:{self.health_port}/ready", timeout=1) as answer:
-                return bool(answer.status == 200)
+            with urllib.request.urlopen(f"http://127.0.0.1:{self.health_port}/ready", timeout=1) as response:
+                return bool(response.status == 200)
         except (urllib.error.URLError, OSError):
             return False
 
@@ -104,7 +104,7 @@ class Member:
 
     def stop(self) -> None:
         self.process.terminate()
-        assert self.process.wait(PATIENCE) == 0
+        assert self.process.wait(TIMEOUT) == 0
 
 
 def free_ports(count: int) -> list[int]:
@@ -150,7 +150,7 @@ def store(member: Member, namespace: str) -> Iterator[Store]:
         yield store
 
 
-class Program:
+class WorkerProcess:
     """A worker's program as a process of its own, in a process group that Ctrl-C would reach."""
 
     def __init__(self, path: Path, text: str, endpoint: str, namespace: str) -> None:
@@ -182,16 +182,16 @@ class Program:
                     os.kill(int(process.name), number)
 
     def wait(self) -> int:
-        return self.process.wait(PATIENCE)
+        return self.process.wait(TIMEOUT)
 
 
 @pytest.fixture
-def program(tmp_path: Path, member: Member, namespace: str) -> Iterator[Callable[[str], Program]]:
+def program(tmp_path: Path, member: Member, namespace: str) -> Iterator[Callable[[str], WorkerProcess]]:
     """Starts workers from their source."""
-    started: list[Program] = []
+    started: list[WorkerProcess] = []
 
-    def start(text: str) -> Program:
-        started.append(Program(tmp_path / f"worker{len(started)}.py", text, member.endpoint, namespace))
+    def start(text: str) -> WorkerProcess:
+        started.append(WorkerProcess(tmp_path / f"worker{len(started)}.py", text, member.endpoint, namespace))
         return started[-1]
 
     yield start

@@ -11,7 +11,7 @@ from conftest import Member
 DOCS = Path(__file__).parents[4] / "docs"
 
 
-class Guarded(Member):
+class RbacMember(Member):
     """`taskstore dev --access`, with rules in YAML or JSON. Tokens stand in for ServiceAccounts."""
 
     def __init__(self, folder: Path, rules: str) -> None:
@@ -28,7 +28,7 @@ class Guarded(Member):
         return self._tokens / name
 
 
-def of_page(page: str, caller: str) -> str:
+def rules_from_docs(page: str, caller: str) -> str:
     """Return the rules that a page of the manual shows for this caller and its kin."""
     blocks = re.findall(r"^    rules:\n((?:      .*\n)+)", (DOCS / page).read_text(), re.MULTILINE)
     (block,) = (block for block in blocks if f": {caller}}}" in block)

@@ -5,8 +5,8 @@ import threading
 from typing import TYPE_CHECKING
 
 import pytest
-from conftest import LEASE, PATIENCE, until
-from test_worker import at_work
+from conftest import LEASE, TIMEOUT, until
+from test_worker import running_worker
 
 from taskstore import Add, Complete, Failure, Release, Settle, TaskNotFoundError, Worker
 
@@ -26,9 +26,9 @@ def test_a_task_can_be_cancelled_and_run_again(store: Store) -> None:
         until(lambda: task.cancelled)
         return "too late"
 
-    with at_work(worker):
+    with running_worker(worker):
         created = store.create("mail", lease=LEASE)
-        assert started.wait(PATIENCE)
+        assert started.wait(TIMEOUT)
         store.cancel(created.id)
         assert store.get(created.id).state == "CANCELLED"
         store.run_now(created.id)
@@ -66,7 +66,7 @@ def test_a_handler_settles_its_task_together_with_records(
     def count(task: Task) -> None:
         store.write(Add("sum", task.payload), Settle(task, Complete("counted")))
 
-    with at_work(worker):
+    with running_worker(worker):
         assert store.result(store.create("sales", 3).id, timeout=None) == "counted"
     assert [record.json for record in store.records("sum")] == [3]
     assert not caplog.records, "the worker takes this for its own settle"

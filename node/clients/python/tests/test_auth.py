@@ -7,11 +7,11 @@ from contextlib import nullcontext
 from typing import TYPE_CHECKING
 
 import pytest
-from rbac import Guarded
+from rbac import RbacMember
 
 from taskstore import NotAllowedError, Store
-from taskstore.transport.auth import shown
-from taskstore.transport.retry import Answer
+from taskstore.transport.auth import auth_header
+from taskstore.transport.retry import Response
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -19,27 +19,27 @@ if TYPE_CHECKING:
 
     from conftest import Member
 
-    from taskstore.transport.retry import NoAnswer, Send
+    from taskstore.transport.retry import Attempt, NoResponse
 
 
 @pytest.fixture
-def guarded(tmp_path: Path) -> Iterator[Member]:
+def rbac_member(tmp_path: Path) -> Iterator[Member]:
     """A store in which `web` creates tasks, and `mailer` works."""
     rules = [
         {"to": [{"token": "web"}], "may": ["Create", "Read"], "queues": ["mail"]},
         {"to": [{"token": "mailer"}], "may": ["Work"], "queues": ["mail"]},
     ]
-    member = Guarded(tmp_path, json.dumps(rules))
+    member = RbacMember(tmp_path, json.dumps(rules))
     yield member
     member.kill()
 
 
-def test_a_program_does_what_its_token_allows(guarded: Member, tmp_path: Path) -> None:
-    with Store(guarded.endpoint) as stranger, pytest.raises(NotAllowedError, match="TOKEN_MISSING"):
+def test_a_program_does_what_its_token_allows(rbac_member: Member, tmp_path: Path) -> None:
+    with Store(rbac_member.endpoint) as stranger, pytest.raises(NotAllowedError, match="TOKEN_MISSING"):
         stranger.create("mail", 1)
     file = tmp_path / "token"
     file.write_text("old")
-    with Store(guarded.endpoint, token_file=file) as store:
+    with Store(rbac_member.endpoint, token_file=file) as store:
         with pytest.raises(NotAllowedError, match="TOKEN_INVALID"):
             store.create("mail", 1)
         file.write_text("web" * 16 + "\n")
@@ -53,7 +53,7 @@ def test_a_program_does_what_its_token_allows(guarded: Member, tmp_path: Path) -
 
 @pytest.mark.parametrize("is_renewed", [True, False])
 def test_the_file_is_read_once_more_after_a_token_has_expired(
-    guarded: Member, tmp_path: Path, *, is_renewed: bool
+    rbac_member: Member, tmp_path: Path, *, is_renewed: bool
 ) -> None:
     file = tmp_path / "token"
     file.write_text("expired")
@@ -62,15 +62,15 @@ def test_the_file_is_read_once_more_after_a_token_has_expired(
     class Expiring(Store):
         """Tokens of `taskstore dev` never expire, so this refuses one in place of the store."""
 
-        def _send(self, send: Send) -> Answer | NoAnswer:
-            sent.append(send.headers["authorization"].removeprefix("Bearer "))
+        def _send(self, attempt: Attempt) -> Response | NoResponse:
+            sent.append(attempt.headers["authorization"].removeprefix("Bearer "))
             if sent[-1] != "expired":
-                return super()._send(send)
+                return super()._send(attempt)
             if is_renewed:
                 file.write_text("web" * 16)
-            return Answer(401, {}, b'{"reason": "TOKEN_EXPIRED", "detail": "the token has expired"}')
+            return Response(401, {}, b'{"reason": "TOKEN_EXPIRED", "detail": "the token has expired"}')
 
-    with Expiring(guarded.endpoint, token_file=file) as store:
+    with Expiring(rbac_member.endpoint, token_file=file) as store:
         with nullcontext() if is_renewed else pytest.raises(NotAllowedError, match="TOKEN_EXPIRED"):
             store.create("mail")
     assert sent == ["expired", "web" * 16 if is_renewed else "expired"]
@@ -85,9 +85,9 @@ def test_a_token_is_shown_only_where_nobody_else_reads_it(tmp_path: Path) -> Non
         "http://localhost:7400",
         "http://[::1]:1",
     ):
-        assert shown(str(file), url) == {"authorization": "Bearer secret"}
-    assert shown(str(file), "http://demo.shop.svc:7400") == {}
-    assert shown(str(tmp_path / "none"), "http://localhost:7400") == {}
+        assert auth_header(str(file), url) == {"authorization": "Bearer secret"}
+    assert auth_header(str(file), "http://demo.shop.svc:7400") == {}
+    assert auth_header(str(tmp_path / "none"), "http://localhost:7400") == {}
 
 
 def test_a_file_that_holds_no_token_is_refused(tmp_path: Path) -> None:

@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 from celery import chain, chord, group
-from conftest import LEASE, PATIENCE, free_ports, until
+from conftest import LEASE, TIMEOUT, free_ports, until
 from kombu import Connection, Exchange, Queue
 from shop import Shop
 
 from taskstore import Store
 from taskstore.celery import bindings
-from taskstore.celery.url import Address
+from taskstore.celery.url import StoreUrl
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -49,17 +49,17 @@ def shop(tmp_path: Path, member: Member, namespace: str) -> Iterator[StoreShop]:
 def test_workflows_retries_and_remote_control_work(shop: StoreShop) -> None:
     shop.worker("-c", "1")  # With a single process, no task can wait for another one.
     pairs = [shop.do("add", number, number) for number in range(4)]
-    assert shop.send("add", 1, 2).get(timeout=PATIENCE) == 3
-    assert chain(shop.do("add", 1, 2), shop.do("add", 4)).apply_async().get(timeout=PATIENCE) == 7
-    assert group(pairs, app=shop.app).apply_async().get(timeout=PATIENCE) == [0, 2, 4, 6]
-    assert chord(pairs, shop.do("total"), app=shop.app).apply_async().get(timeout=PATIENCE) == 12
+    assert shop.send("add", 1, 2).get(timeout=TIMEOUT) == 3
+    assert chain(shop.do("add", 1, 2), shop.do("add", 4)).apply_async().get(timeout=TIMEOUT) == 7
+    assert group(pairs, app=shop.app).apply_async().get(timeout=TIMEOUT) == [0, 2, 4, 6]
+    assert chord(pairs, shop.do("total"), app=shop.app).apply_async().get(timeout=TIMEOUT) == 12
     one, two, three, end = (shop.do("add", 1, number, immutable=True) for number in range(4))
     nested = chain(one, group([two, chain(one, group([two, three]))]), end)
-    assert nested.apply_async().get(timeout=PATIENCE) == 4
+    assert nested.apply_async().get(timeout=TIMEOUT) == 4
     retried = shop.send("third_time")
-    assert retried.get(timeout=PATIENCE) == retried.id
-    (answer,) = shop.app.control.ping(timeout=PATIENCE, limit=1)
-    assert list(answer.values()) == [{"ok": "pong"}]
+    assert retried.get(timeout=TIMEOUT) == retried.id
+    (response,) = shop.app.control.ping(timeout=TIMEOUT, limit=1)
+    assert list(response.values()) == [{"ok": "pong"}]
 
 
 def test_a_late_note_of_a_retry_does_not_replace_the_result(shop: StoreShop) -> None:
@@ -77,7 +77,7 @@ def test_a_stop_gives_waiting_tasks_back_at_once(shop: StoreShop) -> None:
         shop.send("run", f"stop-{number}", 1)
     until(lambda: shop.count("stop-0"))
     worker.terminate()
-    assert worker.wait(PATIENCE) == 0
+    assert worker.wait(TIMEOUT) == 0
     stats = shop.store.stats("celery")
     assert (stats["running"], stats["abandoned_total"]) == (0, 0)
     assert stats["completed"] + stats["available"] == 6
@@ -94,21 +94,23 @@ def test_flower_shows_workers_and_their_tasks(shop: StoreShop) -> None:
     shop.worker("-E", "-n", "baker@shop")
     shop.celery("flower", "--address=127.0.0.1", f"--port={port}", "--basic-auth=ada:apples")
 
-    def shown(path: str) -> Any:
+    def auth_header(path: str) -> Any:
         login = {"Authorization": f"Basic {base64.b64encode(b'ada:apples').decode()}"}
         request = urllib.request.Request(f"http://127.0.0.1:{port}/api/{path}", headers=login)
         try:
-            with urllib.request.urlopen(request, timeout=PATIENCE) as answer:  # noqa: S310
-                return json.load(answer)
+            with urllib.request.urlopen(request, timeout=TIMEOUT) as response:  # noqa: S310
+                return json.load(response)
         except urllib.error.URLError:
             return {}
 
     def shows_a_result() -> bool:
         """Send another task each time, because Flower misses the events from before its start."""
-        shop.send("add", 3, 4).get(timeout=PATIENCE)
-        return any(task["result"] == "7" for task in shown("tasks").values())
+        shop.send("add", 3, 4).get(timeout=TIMEOUT)
+        return any(task["result"] == "7" for task in auth_header("tasks").values())
 
-    until(lambda: "stats" in shown("workers?refresh=1").get("baker@shop", {}), "an answer of the worker")
+    until(
+        lambda: "stats" in auth_header("workers?refresh=1").get("baker@shop", {}), "an answer of the worker"
+    )
     until(shows_a_result)
 
 
@@ -123,8 +125,8 @@ def test_workers_go_on_after_a_restart_of_the_store(
         own_member.kill()
         assert own_member.start()
         shop.open("gate")
-        assert shop.send("add", 3, 4).get(timeout=PATIENCE) == 7
-        assert through.get(timeout=PATIENCE) == 1
+        assert shop.send("add", 3, 4).get(timeout=TIMEOUT) == 7
+        assert through.get(timeout=TIMEOUT) == 1
         until(lambda: shop.store.stats("celery")["completed"] == 2)
         assert shop.count("through") == 1
     finally:
@@ -144,8 +146,8 @@ def test_tasks_go_on_through_an_outage_that_is_longer_than_the_deadline(
         until(lambda: log.read_text().count("could not be extended") > 1, "the end of several deadlines")
         assert own_member.start()
         shop.open("gate")
-        assert shop.send("add", 3, 4).get(timeout=PATIENCE) == 7
-        assert through.get(timeout=PATIENCE) == 1
+        assert shop.send("add", 3, 4).get(timeout=TIMEOUT) == 7
+        assert through.get(timeout=TIMEOUT) == 1
         until(lambda: shop.store.stats("celery")["completed"] == 2)
         assert shop.count("through") == 1
     finally:
@@ -162,7 +164,7 @@ def test_queues_may_have_any_name(connection: Any, store: Store) -> None:
     for name in ("high priority", "ada@example.com", "-", "größe", "x" * 200, "orders"):
         with connection.SimpleQueue(name) as queue:
             queue.put({"to": name})
-            message = queue.get(timeout=PATIENCE)
+            message = queue.get(timeout=TIMEOUT)
             assert message.payload == {"to": name}
             message.ack()
     assert "orders" in {queue.name for queue in store.queues()}
@@ -171,10 +173,10 @@ def test_queues_may_have_any_name(connection: Any, store: Store) -> None:
 def test_a_message_that_is_put_back_comes_again_and_says_so(connection: Any) -> None:
     with connection.SimpleQueue("orders") as queue:
         queue.put({"apples": 2}, headers={"id": "order-7"})
-        first = queue.get(timeout=PATIENCE)
+        first = queue.get(timeout=TIMEOUT)
         assert not first.delivery_info.get("redelivered")
         first.requeue()
-        again = queue.get(timeout=PATIENCE)
+        again = queue.get(timeout=TIMEOUT)
         assert (again.payload, again.headers["id"]) == ({"apples": 2}, "order-7")
         assert again.delivery_info["redelivered"]
         again.ack()
@@ -183,12 +185,12 @@ def test_a_message_that_is_put_back_comes_again_and_says_so(connection: Any) -> 
 def test_a_rejected_message_is_dead_lettered_with_its_payload(connection: Any, store: Store) -> None:
     with connection.SimpleQueue("orders") as queue:
         queue.put({"apples": 2})
-        queue.get(timeout=PATIENCE).reject()
+        queue.get(timeout=TIMEOUT).reject()
         until(lambda: store.tasks("orders")[0].is_finished)
         [task] = store.tasks("orders", full=True)
         assert (task.state, task.error) == ("DISCARDED", "the consumer rejected the message")
         store.run_now(task.id)
-        assert queue.get(timeout=PATIENCE).payload == {"apples": 2}
+        assert queue.get(timeout=TIMEOUT).payload == {"apples": 2}
 
 
 def test_a_dropped_connection_keeps_only_the_tasks_that_run(
@@ -202,7 +204,7 @@ def test_a_dropped_connection_keeps_only_the_tasks_that_run(
     connection.Producer().publish("waits", routing_key="orders")
     consumer.consume()
     while len(got) < 2:
-        connection.drain_events(timeout=PATIENCE)
+        connection.drain_events(timeout=TIMEOUT)
     running = got.pop(0)
     got.clear()
     connection.collect()
@@ -238,13 +240,13 @@ def test_a_payload_of_another_program_is_discarded_with_the_reason(connection: A
 )
 def test_a_wrong_url_says_what_is_wrong(url: str, error: str) -> None:
     with pytest.raises(ValueError, match=error):
-        Address.read(url, {})
+        StoreUrl.read(url, {})
 
 
 def test_the_url_takes_what_a_client_takes() -> None:
     options = {"namespace": "shop", "server_name": "demo", "token_file": "/none"}
     query = "&".join(f"{name}={value}" for name, value in options.items())
-    assert dict(Address.read(f"taskstore+http://localhost?{query}", {}).store).items() >= options.items()
+    assert dict(StoreUrl.read(f"taskstore+http://localhost?{query}", {}).store).items() >= options.items()
 
 
 def test_expired_queues_are_removed_with_their_messages(

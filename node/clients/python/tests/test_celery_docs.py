@@ -35,13 +35,13 @@ def test_the_page_of_celery_works(tmp_path: Path, member: Member) -> None:
     tools = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
     variables = {"PATH": tools, "PYTHONPATH": os.pathsep.join(sys.path), "PYTHONWARNINGS": "ignore"}
     output, errors = tmp_path / "output", tmp_path / "errors"
-    with output.open("wb") as shown, errors.open("wb") as told:
+    with output.open("wb") as auth_header, errors.open("wb") as told:
         page = subprocess.Popen(
             ["bash", "-xc", "\n".join(commands)],
             env=os.environ | variables,
             cwd=tmp_path,
             stdin=subprocess.DEVNULL,
-            stdout=shown,
+            stdout=auth_header,
             stderr=told,
             start_new_session=True,
         )

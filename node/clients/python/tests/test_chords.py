@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from celery import Celery, chord
 from celery.app.task import Context
-from conftest import PATIENCE
+from conftest import TIMEOUT
 
 from taskstore import Put
 from taskstore.celery.chords import Chord
@@ -110,7 +110,7 @@ def test_a_part_that_ends_twice_at_the_same_time_sends_one_body(
 ) -> None:
     frozen(app, 1).apply_async()
     (part,) = take(store)
-    both = threading.Barrier(2, timeout=PATIENCE)
+    both = threading.Barrier(2, timeout=TIMEOUT)
     count = Chord.count
 
     def count_and_wait(*given: Any) -> bool:

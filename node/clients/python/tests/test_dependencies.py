@@ -5,17 +5,17 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-from rbac import Guarded
+from rbac import RbacMember
 
 from taskstore import BatchError, Complete, NewTask, NotAllowedError, Store
-from taskstore.client.batching import Creates
+from taskstore.client.batching import CreatePlan
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from conftest import Member
 
-    from taskstore.transport.retry import Answer, NoAnswer, Send
+    from taskstore.transport.retry import Attempt, NoResponse, Response
 
 
 class Interrupted(Store):
@@ -23,13 +23,13 @@ class Interrupted(Store):
 
     requests_max = 1_000
 
-    def _send(self, send: Send) -> Answer | NoAnswer:
-        if send.url.endswith("tasks:batch"):
+    def _send(self, attempt: Attempt) -> Response | NoResponse:
+        if attempt.url.endswith("tasks:batch"):
             if self.requests_max == 0:
                 raise KeyboardInterrupt
             self.requests_max -= 1
             finish(self)
-        return super()._send(send)
+        return super()._send(attempt)
 
 
 def finish(store: Store) -> list[str]:
@@ -78,40 +78,40 @@ def test_a_family_is_not_begun_without_the_right_to_finish_it(tmp_path: Path) ->
       {to: [{token: web}], may: [Create, Read], queues: [parts]},
       {to: [{token: web}], may: [Manage], queues: [others]},
       {to: [{token: planner}], may: [Create, Manage], queues: [parts]}]"""
-    guarded = Guarded(tmp_path, rules)
+    rbac_member = RbacMember(tmp_path, rules)
     try:
-        with Store(guarded.endpoint, token_file=guarded.token_file("web")) as store:
+        with Store(rbac_member.endpoint, token_file=rbac_member.token_file("web")) as store:
             with pytest.raises(
                 NotAllowedError, match=r"Manage on queue parts.*children take several requests"
             ):
                 store.create_many("parts", family("large", 1_000))
             assert store.stats("parts")["created_total"] == 0
             store.create_many("parts", family("small", 999))
-            with Store(guarded.endpoint, token_file=guarded.token_file("planner")) as planner:
+            with Store(rbac_member.endpoint, token_file=rbac_member.token_file("planner")) as planner:
                 planner.create_many("parts", family("large", 1_000))
             assert store.stats("parts")["available"] == 1_999
     finally:
-        guarded.kill()
+        rbac_member.kill()
 
 
 def test_a_child_that_cannot_be_freed_is_named(member: Member, namespace: str) -> None:
     class Disturbed(Store):
-        def _send(self, send: Send) -> Answer | NoAnswer:
-            if b'"ids"' in (send.content or b""):
+        def _send(self, attempt: Attempt) -> Response | NoResponse:
+            if b'"ids"' in (attempt.content or b""):
                 self.delete_task("report-0")
-            return super()._send(send)
+            return super()._send(attempt)
 
-    with Disturbed(member.endpoint, namespace=namespace) as store, pytest.raises(BatchError) as refused:
+    with Disturbed(member.endpoint, namespace=namespace) as store, pytest.raises(BatchError) as rejected:
         store.create_many("parts", family("report", 1_000))
-    assert refused.value.errors == [refused.value.results[1]]
-    assert refused.value.errors[0].reason == "TASK_NOT_FOUND"
+    assert rejected.value.errors == [rejected.value.results[1]]
+    assert rejected.value.errors[0].reason == "TASK_NOT_FOUND"
 
 
 def test_the_last_of_a_line_of_first_children_is_held() -> None:
     line = [NewTask(id="a"), NewTask(id="b", parent="a"), NewTask(id="c", parent="b")]
     others = [NewTask(parent="a") for _ in range(1_000)]
-    assert Creates.plan([*line, *others]).held == [2]
-    assert Creates.plan([*line, *others[:997]]).held == []
-    requests, held = Creates.plan([line[0], *others, line[1], NewTask(parent="b", start=60), line[2]])
+    assert CreatePlan.plan([*line, *others]).held == [2]
+    assert CreatePlan.plan([*line, *others[:997]]).held == []
+    requests, held = CreatePlan.plan([line[0], *others, line[1], NewTask(parent="b", start=60), line[2]])
     assert requests[1][-3:] == [1_001, 1_003, 1_002]
     assert held == [1]

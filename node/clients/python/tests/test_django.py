@@ -10,8 +10,8 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from conftest import PATIENCE, until
-from rbac import Guarded, of_page
+from conftest import TIMEOUT, until
+from rbac import RbacMember, rules_from_docs
 
 from taskstore import Store
 
@@ -66,27 +66,27 @@ async def coroutine():
 
 
 @pytest.fixture(scope="module")
-def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Guarded]:
+def rbac_member(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RbacMember]:
     """A store with the rules of the manual, and one for the test to look at it."""
-    rules = of_page("celery.md", "django-worker") + "- {to: [{token: test}], may: [Read]}"
-    member = Guarded(tmp_path_factory.mktemp("rules"), rules)
+    rules = rules_from_docs("celery.md", "django-worker") + "- {to: [{token: test}], may: [Read]}"
+    member = RbacMember(tmp_path_factory.mktemp("rules"), rules)
     yield member
     member.kill()
 
 
-def options(guarded: Guarded, name: str) -> str:
-    return json.dumps({"endpoints": guarded.endpoint, "token_file": str(guarded.token_file(name))})
+def options(rbac_member: RbacMember, name: str) -> str:
+    return json.dumps({"endpoints": rbac_member.endpoint, "token_file": str(rbac_member.token_file(name))})
 
 
 @pytest.fixture(scope="module")
-def shop(tmp_path_factory: pytest.TempPathFactory, member: Member, guarded: Guarded) -> Iterator[Path]:
+def shop(tmp_path_factory: pytest.TempPathFactory, member: Member, rbac_member: RbacMember) -> Iterator[Path]:
     """A project, which this process uses as a web server does."""
     folder = tmp_path_factory.mktemp("site")
     (folder / "shop_settings.py").write_text(SETTINGS)
     (folder / "shop_tasks.py").write_text(TASKS)
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("ENDPOINT", member.endpoint)
-        patch.setenv("GUARDED", options(guarded, "web"))
+        patch.setenv("GUARDED", options(rbac_member, "web"))
         patch.setenv("DJANGO_SETTINGS_MODULE", "shop_settings")
         patch.syspath_prepend(folder)
         import django  # noqa: PLC0415
@@ -98,11 +98,13 @@ def shop(tmp_path_factory: pytest.TempPathFactory, member: Member, guarded: Guar
 
 
 @pytest.fixture
-def worker(shop: Path, guarded: Guarded, request: pytest.FixtureRequest) -> Iterator[subprocess.Popen[bytes]]:
+def worker(
+    shop: Path, rbac_member: RbacMember, request: pytest.FixtureRequest
+) -> Iterator[subprocess.Popen[bytes]]:
     """The worker, as `manage.py` starts it."""
     variables = os.environ | {
         "PYTHONPATH": os.pathsep.join(sys.path),
-        "GUARDED": options(guarded, "django-worker"),
+        "GUARDED": options(rbac_member, "django-worker"),
     }
     with (shop / "worker.log").open("wb") as log:
         command = [sys.executable, "-m", "django", "taskstore_worker", *getattr(request, "param", ())]
@@ -148,7 +150,7 @@ def test_tasks_give_results_and_errors(worker: subprocess.Popen[bytes]) -> None:
     assert ended(shop_tasks.coroutine.enqueue()).return_value == "done"
 
     worker.terminate()
-    assert worker.wait(PATIENCE) == 0
+    assert worker.wait(TIMEOUT) == 0
 
 
 @pytest.mark.usefixtures("worker")
@@ -167,13 +169,13 @@ def test_a_result_has_its_task_as_it_was_enqueued() -> None:
 
 @pytest.mark.parametrize("worker", [["--backend=guarded"]], indirect=True)
 @pytest.mark.usefixtures("worker")
-def test_a_project_needs_only_the_rights_of_the_page(guarded: Guarded) -> None:
+def test_a_project_needs_only_the_rights_of_the_page(rbac_member: RbacMember) -> None:
     import shop_tasks  # noqa: PLC0415
 
     sent = shop_tasks.add.using(backend="guarded").enqueue(1, b=2)
     assert (sent.status, sent.args, sent.kwargs, sent.backend) == ("READY", [1], {"b": 2}, "guarded")
-    with Store(guarded.endpoint, token_file=guarded.token_file("test")) as store:
-        assert store.result(sent.id, PATIENCE)["value"] == 3
+    with Store(rbac_member.endpoint, token_file=rbac_member.token_file("test")) as store:
+        assert store.result(sent.id, TIMEOUT)["value"] == 3
 
 
 def test_the_highest_priority_comes_first(shop: Path) -> None:  # noqa: ARG001

@@ -11,13 +11,13 @@ import pytest
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from conftest import Member, Program
+    from conftest import Member, WorkerProcess
 
 REPORTS = Path(__file__).parents[1] / "examples/reports"
 
 
 def test_a_report_is_ordered_made_and_shown(
-    member: Member, namespace: str, program: Callable[[str], Program], monkeypatch: pytest.MonkeyPatch
+    member: Member, namespace: str, program: Callable[[str], WorkerProcess], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("TASKSTORE_ENDPOINTS", member.endpoint)
     monkeypatch.setenv("TASKSTORE_NAMESPACE", namespace)
@@ -30,8 +30,8 @@ def test_a_report_is_ordered_made_and_shown(
     def report(csv: str) -> tuple[int, object]:
         order = browser.post("/reports", data=csv)
         assert order.status_code == 202
-        shown = browser.get(f"/reports/{order.get_json()['id']}")
-        return shown.status_code, shown.json
+        auth_header = browser.get(f"/reports/{order.get_json()['id']}")
+        return auth_header.status_code, auth_header.json
 
     assert report("customer,amount\nAda,3\nGrace,4\nAda,5\n") == (200, {"sales": {"Ada": 8, "Grace": 4}})
     assert report("customer,amount\nAda,three\n") == (422, {"error": "line 2 has no customer and amount"})

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from conftest import LEASE, PATIENCE, Member, free_ports
+from conftest import LEASE, TIMEOUT, Member, free_ports
 
 from taskstore import AsyncStore, OutcomeUnknownError, Store, UnavailableError
 from taskstore.transport import retry
@@ -131,25 +131,25 @@ def test_a_process_that_is_forked_during_a_call_can_call(store: Store) -> None:
     class Headers(dict[str, str]):
         def get(self, *_: object) -> str:
             is_reading.set()
-            has_forked.wait(PATIENCE)
+            has_forked.wait(TIMEOUT)
             return "0"
 
     def read() -> None:
         flow = store._get("/queues")
         next(flow)
         with suppress(StopIteration):
-            flow.send(retry.Answer(200, Headers(), b"{}"))
+            flow.send(retry.Response(200, Headers(), b"{}"))
 
-    reading = threading.Thread(target=read)
-    reading.start()
-    is_reading.wait(PATIENCE)
+    parse_response = threading.Thread(target=read)
+    parse_response.start()
+    is_reading.wait(TIMEOUT)
     child = os.fork()
     if child == 0:
-        signal.alarm(int(PATIENCE))
+        signal.alarm(int(TIMEOUT))
         os._exit(0 if store.create("mail").id else 1)
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 0
     has_forked.set()
-    reading.join()
+    parse_response.join()
 
 
 @pytest.mark.parametrize("is_async", [False, True])
@@ -161,7 +161,7 @@ def test_a_deadline_includes_the_look_up_of_a_name(monkeypatch: pytest.MonkeyPat
         """Be as slow as a resolver whose name servers do not answer."""
         if host not in {"store.example", b"store.example"} or named.get("flags") == socket.AI_NUMERICHOST:
             return known(host, *args, **named)
-        is_over.wait(PATIENCE)
+        is_over.wait(TIMEOUT)
         return known("127.0.0.1", *args, **named)
 
     monkeypatch.setattr(socket, "getaddrinfo", look_up)
@@ -175,7 +175,7 @@ def test_a_deadline_includes_the_look_up_of_a_name(monkeypatch: pytest.MonkeyPat
     begin = time.monotonic()
     with pytest.raises(UnavailableError, match="UNREACHABLE"):
         asyncio.run(call()) if is_async else Store("store.example", deadline=1).create("mail")
-    assert time.monotonic() - begin < PATIENCE / 2
+    assert time.monotonic() - begin < TIMEOUT / 2
     is_over.set()
 
 

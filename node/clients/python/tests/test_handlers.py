@@ -10,15 +10,15 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 from conftest import until
-from test_worker import at_work
+from test_worker import running_worker
 
 from taskstore import Complete, Failure, Release, Store, Task, TaskFailedError, Worker
-from taskstore.worker.weights import Turns
+from taskstore.worker.weights import QueueWeights
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from conftest import Program
+    from conftest import WorkerProcess
 
 
 async def exits() -> None:
@@ -43,7 +43,7 @@ def test_an_exit_in_a_coroutine_ends_one_attempt(store: Store, how: Callable[[],
             await asyncio.sleep(1)
         return "sent"
 
-    with at_work(worker):
+    with running_worker(worker):
         long = store.create("mail", "long", attempts_max=1).id
         until(lambda: others == [1])
         with pytest.raises(TaskFailedError, match="SystemExit: no such option"):
@@ -72,7 +72,7 @@ def test_work_is_not_repeated_for_a_result_that_cannot_be_kept(store: Store) -> 
     async def send_too(task: Task) -> object:
         return send(task)
 
-    with at_work(worker):
+    with running_worker(worker):
         ids = {name: store.create("mail", name).id for name in results}
         for name, what in [
             ("not a number", "result cannot be kept: ValueError: Out of range float"),
@@ -91,7 +91,7 @@ def test_what_is_not_a_result_is_not_taken_for_one(store: Store) -> None:
     worker = Worker(store)
     returns = {"failure": Failure("no apples"), "complete": Complete("sent"), "map": map(str, "ab")}
     worker.handler("mail")(lambda task: returns[task.payload])
-    with at_work(worker):
+    with running_worker(worker):
         assert store.result(store.create("mail", "complete").id) == "sent"
         for payload, error in [
             ("failure", "no apples"),
@@ -119,7 +119,7 @@ def test_failures_of_a_program_are_its_own_classes(store: Store) -> None:
             raise Failure("later", retry_after="soon")  # type: ignore[arg-type]
         raise NoSuchAddressError("ada@example")
 
-    with at_work(worker):
+    with running_worker(worker):
         with pytest.raises(TaskFailedError, match="ada@example"):
             store.result(store.create("mail", attempts_max=1).id)
         with pytest.raises(TaskFailedError, match="TypeError"):
@@ -127,7 +127,7 @@ def test_failures_of_a_program_are_its_own_classes(store: Store) -> None:
 
 
 def test_tasks_go_back_when_the_program_of_their_worker_ends(
-    store: Store, program: Callable[[str], Program]
+    store: Store, program: Callable[[str], WorkerProcess]
 ) -> None:
     worker = program("""
 import asyncio
@@ -155,13 +155,13 @@ asyncio.run(main())
 
 
 def test_queues_with_tasks_share_the_places_by_weight() -> None:
-    turns = Turns({"reports": 1, "mail": 3})
+    weights = QueueWeights({"reports": 1, "mail": 3})
     for _ in range(100):
-        turns.took(["reports"])
+        weights.record(["reports"])
     given: Counter[str] = Counter()
     for _ in range(40):
-        given[turns.order()[0]] += 1
-        turns.took(turns.order()[:1])
+        given[weights.order()[0]] += 1
+        weights.record(weights.order()[:1])
     assert given["reports"] in {9, 10}, "a queue that was empty has saved nothing up"
     with pytest.raises(ValueError, match="the weight of the queue mail must be greater than 0, and is 0"):
         Worker(Store()).handler("mail", weight=0)
@@ -182,7 +182,7 @@ def test_a_mail_does_not_wait_for_all_reports(store: Store) -> None:
         done.append(task.queue)
 
     store.create_many("reports", range(1_000))
-    with at_work(worker):
+    with running_worker(worker):
         until(lambda: "mail" in done)
     assert done.index("mail") < 500, "only what the worker has claimed already comes first"
 
@@ -202,5 +202,5 @@ def test_a_release_may_be_a_class_of_the_program(store: Store) -> None:
         return "sent"
 
     seen: list[str] = []
-    with at_work(worker):
+    with running_worker(worker):
         assert store.result(store.create("mail").id) == "sent"

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from taskstore.transport.http1 import Received, reading
-from taskstore.transport.retry import Answer
+from taskstore.transport.http1 import ParsedResponse, parse_response
+from taskstore.transport.retry import Response
 
 OK = b"HTTP/1.1 200 OK\r\nRetry-After: 3\r\n"
-ANSWERS = {
+RESPONSES = {
     "with a length": (OK + b"Content-Length: 7\r\n\r\n[1, 22]", b"[1, 22]", False),
     "empty": (OK + b"content-length: 0\r\n\r\n", b"", False),
     "in chunks": (
@@ -26,27 +26,27 @@ ANSWERS = {
 }
 
 
-def read(data: bytes, size: int) -> Received:
+def read(data: bytes, size: int) -> ParsedResponse:
     """Read an answer in pieces of this size, and then the end of the connection."""
-    steps = reading()
-    next(steps)
+    parser = parse_response()
+    next(parser)
     try:
         for start in range(0, len(data), size):
-            steps.send(data[start : start + size])
-        steps.send(b"")
+            parser.send(data[start : start + size])
+        parser.send(b"")
     except StopIteration as end:
-        received: Received = end.value
+        received: ParsedResponse = end.value
         return received
     pytest.fail("the answer goes on after the end of the connection")
 
 
 @pytest.mark.parametrize("size", [1, 2, 7, 1_000])
-@pytest.mark.parametrize("kind", ANSWERS)
+@pytest.mark.parametrize("kind", RESPONSES)
 def test_an_answer_is_read(kind: str, size: int) -> None:
-    data, content, is_last = ANSWERS[kind]
-    answer, was_last = read(data, size)
-    assert (answer.status, answer.headers["retry-after"], answer.content) == (200, "3", content)
-    assert was_last == is_last
+    data, content, must_close = RESPONSES[kind]
+    response, closes = read(data, size)
+    assert (response.status, response.headers["retry-after"], response.content) == (200, "3", content)
+    assert closes == must_close
 
 
 @pytest.mark.parametrize(
@@ -67,6 +67,6 @@ def test_what_is_no_answer_is_an_error(data: bytes, error: str) -> None:
 
 
 def test_bytes_after_an_answer_end_the_connection() -> None:
-    assert read(OK + b"content-length: 2\r\n\r\n{}{}", 1_000) == Received(
-        Answer(200, {"retry-after": "3", "content-length": "2"}, b"{}"), is_last=True
+    assert read(OK + b"content-length: 2\r\n\r\n{}{}", 1_000) == ParsedResponse(
+        Response(200, {"retry-after": "3", "content-length": "2"}, b"{}"), must_close=True
     )

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
-from rbac import Guarded, of_page
+from rbac import RbacMember, rules_from_docs
 
 if TYPE_CHECKING:
     from conftest import Member
@@ -29,10 +29,10 @@ def test_keda_reads_how_much_work_there_is(member: Member, store: Store, namespa
         values = []
         for path, place in triggers:
             url = f"http://{member.endpoint}{path.replace('/default/', f'/{namespace}/')}"
-            with urllib.request.urlopen(urllib.request.Request(url), timeout=10) as answer:
-                assert answer.status == 200
+            with urllib.request.urlopen(urllib.request.Request(url), timeout=10) as response:
+                assert response.status == 200
                 # KEDA accepts a number, and a text only if it is a quantity of Kubernetes.
-                value = json.loads(answer.read())[place]
+                value = json.loads(response.read())[place]
                 assert type(value) is int
                 values.append(value)
         return values
@@ -44,15 +44,15 @@ def test_keda_reads_how_much_work_there_is(member: Member, store: Store, namespa
 
 
 def test_keda_shows_its_token_to_a_store_with_rules(tmp_path: Path) -> None:
-    guarded = Guarded(tmp_path, of_page("queues.md", "keda"))
+    rbac_member = RbacMember(tmp_path, rules_from_docs("queues.md", "keda"))
     try:
         for path, place in TRIGGER.findall(PAGE.read_text()):
-            request = urllib.request.Request(f"http://{guarded.endpoint}{path}")
-            with pytest.raises(urllib.error.HTTPError, match="401") as refused:
+            request = urllib.request.Request(f"http://{rbac_member.endpoint}{path}")
+            with pytest.raises(urllib.error.HTTPError, match="401") as rejected:
                 urllib.request.urlopen(request)  # noqa: S310
-            refused.value.close()
-            request.add_header("Authorization", f"Bearer {guarded.token_file('keda').read_text()}")
-            with urllib.request.urlopen(request) as answer:  # noqa: S310
-                assert json.load(answer)[place] == 0
+            rejected.value.close()
+            request.add_header("Authorization", f"Bearer {rbac_member.token_file('keda').read_text()}")
+            with urllib.request.urlopen(request) as response:  # noqa: S310
+                assert json.load(response)[place] == 0
     finally:
-        guarded.kill()
+        rbac_member.kill()

@@ -7,23 +7,23 @@ import time
 import pytest
 
 from taskstore.worker import prefetch
-from taskstore.worker.prefetch import Reserve
+from taskstore.worker.prefetch import PrefetchBuffer
 
 
 def test_short_tasks_are_claimed_ahead_and_long_ones_are_not(monkeypatch: pytest.MonkeyPatch) -> None:
     now = time.monotonic()
-    tasks: Reserve[int] = Reserve()
+    tasks: PrefetchBuffer[int] = PrefetchBuffer()
 
-    def claim(places: int, ended: int, seconds: float) -> int:
+    def claim(slots: int, ended: int, seconds: float) -> int:
         """End tasks in this time, claim what there is room for, and return how many that are."""
         nonlocal now
         for _ in range(ended):
             tasks.ended()
         now += seconds
         monkeypatch.setattr(prefetch.time, "monotonic", lambda: now)
-        room = tasks.room(places)
-        tasks.add(list(range(room)), room, now - 0.002, lease=30)
-        return len(list(tasks.take(room)))
+        capacity = tasks.capacity(slots)
+        tasks.add(list(range(capacity)), capacity, now - 0.002, lease=30)
+        return len(list(tasks.take(capacity)))
 
     assert claim(2, 0, 1) == 2, "at first, only what can begin"
     assert claim(2, 2, 0.004) == 2
@@ -33,10 +33,10 @@ def test_short_tasks_are_claimed_ahead_and_long_ones_are_not(monkeypatch: pytest
 
 
 def test_tasks_that_wait_too_long_are_given_back() -> None:
-    tasks: Reserve[str] = Reserve()
+    tasks: PrefetchBuffer[str] = PrefetchBuffer()
     before = time.monotonic()
     tasks.add(["one", "two"], 2, before, lease=30)
     assert list(tasks.take(1)) == ["one"]
-    assert list(tasks.late(before)) == []
-    assert list(tasks.late(time.monotonic() + prefetch.WAIT_SECONDS)) == ["two"]
-    assert tasks.room(0) == 0
+    assert list(tasks.overdue(before)) == []
+    assert list(tasks.overdue(time.monotonic() + prefetch.WAIT_SECONDS)) == ["two"]
+    assert tasks.capacity(0) == 0

@@ -8,28 +8,28 @@ from typing import TYPE_CHECKING, TypeAlias
 
 import notes
 import pytest
-from conftest import PATIENCE, until
+from conftest import TIMEOUT, until
 
 from taskstore import Failure, Release, Task
 from taskstore.task import Complete, Outcome
-from taskstore.worker.process_pool import Processes
+from taskstore.worker.process_pool import ProcessPool
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-    from taskstore.worker.executors import Handler, Run
+    from taskstore.worker.executors import Execution, Handler
 
-Start: TypeAlias = "Callable[[Handler, str], Run]"
+Start: TypeAlias = "Callable[[Handler, str], Execution]"
 
 
 def in_one_process(path: Path, steps: Callable[[Start], Awaitable[None]]) -> list[str]:
     """Take these steps once a process gets tasks ahead. Return what its handlers have noted since."""
 
     async def take() -> None:
-        pool = Processes(1)
+        pool = ProcessPool(1)
         await pool.start()
 
-        def start(handler: Handler, payload: str) -> Run:
+        def start(handler: Handler, payload: str) -> Execution:
             return pool.run(handler, Task(id=str(path), queue="notes", payload=payload))
 
         try:
@@ -40,7 +40,7 @@ def in_one_process(path: Path, steps: Callable[[Start], Awaitable[None]]) -> lis
         finally:
             pool.close()
 
-    asyncio.run(asyncio.wait_for(take(), 2 * PATIENCE))
+    asyncio.run(asyncio.wait_for(take(), 2 * TIMEOUT))
     return path.read_text().split()
 
 
@@ -48,7 +48,7 @@ def has_notes(path: Path) -> bool:
     return path.exists() and bool(path.read_text())
 
 
-async def outcomes(runs: list[Run]) -> list[Outcome]:
+async def outcomes(runs: list[Execution]) -> list[Outcome]:
     return await asyncio.gather(*(asyncio.wrap_future(run.ended) for run in runs))
 
 
@@ -59,7 +59,7 @@ def test_tasks_behind_a_long_one_can_be_left(tmp_path: Path) -> None:
     async def steps(start: Start) -> None:
         runs = [start(notes.wait, str(gate)), *(start(notes.note, str(number)) for number in range(9))]
         await asyncio.to_thread(until, lambda: has_notes(tmp_path / "notes"))
-        assert [run.leave() for run in runs] == [False, *[True] * 9]
+        assert [run.withdraw() for run in runs] == [False, *[True] * 9]
         runs.append(start(notes.note, "later"))
         gate.unlink()
         first, *left, last = await outcomes(runs)

@@ -15,12 +15,12 @@ from taskstore import Store, TaskFailedError
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from conftest import Program
+    from conftest import WorkerProcess
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_a_signal_to_all_processes_leaves_running_tasks_their_time(
-    store: Store, program: Callable[[str], Program], number: signal.Signals
+    store: Store, program: Callable[[str], WorkerProcess], number: signal.Signals
 ) -> None:
     worker = program(f"""{HEAD}
 worker = Worker(processes=True, concurrency=2)
@@ -40,7 +40,7 @@ def work(task: Task) -> str:
 
 
 def test_a_signal_to_a_process_that_still_starts_is_for_the_worker_alone(
-    program: Callable[[str], Program],
+    program: Callable[[str], WorkerProcess],
 ) -> None:
     worker = program(f"""{HEAD}
 if __name__ == "__mp_main__":
@@ -59,7 +59,7 @@ def work(task: Task) -> str:
 
 
 def test_handlers_may_start_processes_which_end_with_theirs(
-    store: Store, program: Callable[[str], Program]
+    store: Store, program: Callable[[str], WorkerProcess]
 ) -> None:
     worker = program(f"""{HEAD}
 import multiprocessing
@@ -96,7 +96,9 @@ def work(task: Task) -> int:
     until(lambda: all(map(_is_gone, started)), "the end of the processes of a killed handler")
 
 
-def test_a_process_is_ended_when_its_lease_is_lost(store: Store, program: Callable[[str], Program]) -> None:
+def test_a_process_is_ended_when_its_lease_is_lost(
+    store: Store, program: Callable[[str], WorkerProcess]
+) -> None:
     worker = program(f"""{HEAD}
 worker = Worker(processes=True, concurrency=1)
 
@@ -123,7 +125,7 @@ def work(task: Task) -> int:
 
 
 def test_another_worker_does_the_task_of_a_killed_one(
-    store: Store, program: Callable[[str], Program]
+    store: Store, program: Callable[[str], WorkerProcess]
 ) -> None:
     text = f"""{HEAD}
 worker = Worker(processes=True, concurrency=1)

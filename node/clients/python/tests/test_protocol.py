@@ -32,8 +32,8 @@ TRACE = {"traceparent", "tracestate"}
 def test_every_field_of_the_store_has_its_option(
     member: Member, message: str, known: Any, others: set[str]
 ) -> None:
-    with urllib.request.urlopen(f"http://{member.endpoint}/v1/openapi.json") as answer:
-        fields = json.load(answer)["components"]["schemas"][message]["properties"].keys()
+    with urllib.request.urlopen(f"http://{member.endpoint}/v1/openapi.json") as response:
+        fields = json.load(response)["components"]["schemas"][message]["properties"].keys()
     names = {field: name for name, field in (LENGTHS | STARTS).items()}
     assert {names.get(field, field) for field in fields} == set(known.__annotations__) | others
 

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING
 import pytest
 
 from taskstore import Create, Failure, NewTask, Store, StoreError, TaskNotFoundError
-from taskstore.transport.retry import Answer
+from taskstore.transport.retry import Response
 
 if TYPE_CHECKING:
-    from taskstore.transport.retry import Send
+    from taskstore.transport.retry import Attempt
 
 
 def test_a_paused_queue_gives_no_tasks(store: Store) -> None:
@@ -85,10 +85,10 @@ class InterruptedDeletes(Store):
         super().__init__("127.0.0.1:1")
         self.responses = list(responses)
 
-    def _send(self, send: Send) -> Answer:
-        assert send.method == "DELETE"
+    def _send(self, attempt: Attempt) -> Response:
+        assert attempt.method == "DELETE"
         empty = {"queue": "mail", "paused": False, "rules": {"running_max": 0}, "stats": {"created_total": 9}}
-        return Answer(200, {}, json.dumps(empty | self.responses.pop(0)).encode())
+        return Response(200, {}, json.dumps(empty | self.responses.pop(0)).encode())
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ import time
 from typing import TYPE_CHECKING
 
 import pytest
-from conftest import LEASE, PATIENCE, until
+from conftest import LEASE, TIMEOUT, until
 
 from taskstore import (
     Add,
@@ -142,7 +142,7 @@ def test_one_at_a_time_holds_a_lock(store: Store) -> None:
         with store.lock("nightly", lease=LEASE) as lock:
             inside.append(number)
             assert inside == [number]
-            assert is_refused.wait(PATIENCE)
+            assert is_refused.wait(TIMEOUT)
             time.sleep(0.1 if number else LEASE + 1)
             store.put("last", number, lease=None)
             assert not lock.is_lost
@@ -156,7 +156,7 @@ def test_one_at_a_time_holds_a_lock(store: Store) -> None:
         pass
     is_refused.set()
     for thread in threads:
-        thread.join(PATIENCE)
+        thread.join(TIMEOUT)
     assert store.record("nightly") is None, "nothing is left of a lock"
 
 

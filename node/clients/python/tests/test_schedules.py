@@ -52,9 +52,9 @@ def test_a_paused_schedule_does_not_tick(store: Store) -> None:
 def test_a_schedule_that_cannot_tick_is_refused(store: Store) -> None:
     with pytest.raises(StoreError, match="cron or every_ms must be given"):
         store.set_schedule("never", "reports")
-    with pytest.raises(StoreError, match="time_zone must be a name of the IANA database") as refused:
+    with pytest.raises(StoreError, match="time_zone must be a name of the IANA database") as rejected:
         store.set_schedule("never", "reports", cron="0 0 * * *", time_zone="Mars")
-    assert (refused.value.reason, refused.value.facts["field"]) == ("INVALID_FIELD", "time_zone")
+    assert (rejected.value.reason, rejected.value.facts["field"]) == ("INVALID_FIELD", "time_zone")
     for call in (store.schedule, store.pause_schedule, store.resume_schedule):
         with pytest.raises(ScheduleNotFoundError, match="there is no schedule never"):
             call("never")

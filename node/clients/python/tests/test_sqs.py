@@ -114,8 +114,8 @@ def test_a_message_that_fails_too_often_goes_to_another_queue(member: Member, na
     url = client.create_queue(QueueName="mail", Attributes={"RedrivePolicy": policy})["QueueUrl"]
     client.send_message(QueueUrl=url, MessageBody="broken")
     for count in ("1", "2"):
-        answer = client.receive_message(QueueUrl=url, VisibilityTimeout=0, AttributeNames=["All"])
-        (message,) = answer["Messages"]
+        response = client.receive_message(QueueUrl=url, VisibilityTimeout=0, AttributeNames=["All"])
+        (message,) = response["Messages"]
         assert message["Attributes"]["ApproximateReceiveCount"] == count
     client.send_message(QueueUrl=url, MessageBody="good")
     (message,) = client.receive_message(QueueUrl=url)["Messages"]
@@ -125,7 +125,7 @@ def test_a_message_that_fails_too_often_goes_to_another_queue(member: Member, na
 
 
 @pytest.fixture
-def guarded(tmp_path: Path) -> Iterator[Member]:
+def rbac_member(tmp_path: Path) -> Iterator[Member]:
     """A store in which `laravel` may use the queue `mail` alone."""
     tokens = tmp_path / "tokens"
     tokens.mkdir()
@@ -142,8 +142,8 @@ def guarded(tmp_path: Path) -> Iterator[Member]:
     member.kill()
 
 
-def test_a_signature_shows_who_calls(guarded: Member) -> None:
-    client = client_of(guarded, pair=("laravel", "secret" * 8))
+def test_a_signature_shows_who_calls(rbac_member: Member) -> None:
+    client = client_of(rbac_member, pair=("laravel", "secret" * 8))
     url = client.create_queue(QueueName="mail")["QueueUrl"]
     client.send_message(QueueUrl=url, MessageBody="ä  b")
     (message,) = client.receive_message(QueueUrl=url)["Messages"]
@@ -152,16 +152,16 @@ def test_a_signature_shows_who_calls(guarded: Member) -> None:
         client.create_queue(QueueName="other")
     for pair in (("laravel", "wrong"), ("nobody", "secret" * 8)):
         with pytest.raises(ClientError, match=r"UnrecognizedClient.*the signature is refused"):
-            client_of(guarded, pair=pair).list_queues()
+            client_of(rbac_member, pair=pair).list_queues()
 
 
 @pytest.mark.parametrize("minutes", [-20, -10, 10, 20])
 def test_a_signature_counts_for_15_minutes(
-    guarded: Member, monkeypatch: pytest.MonkeyPatch, minutes: int
+    rbac_member: Member, monkeypatch: pytest.MonkeyPatch, minutes: int
 ) -> None:
     signed = datetime.now(timezone.utc) + timedelta(minutes=minutes)
     monkeypatch.setattr("botocore.auth.get_current_datetime", lambda: signed)
-    client = client_of(guarded, pair=("laravel", "secret" * 8))
+    client = client_of(rbac_member, pair=("laravel", "secret" * 8))
     with nullcontext() if abs(minutes) < 15 else pytest.raises(ClientError, match="more than 15 minutes"):
         client.list_queues()
 

@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, Any
 import boto3
 import pytest
 from brokers import Cluster
-from conftest import PATIENCE, until
+from conftest import TIMEOUT, until
 from shop import Shop
 
 from taskstore import Store
@@ -86,10 +86,10 @@ def test_an_app_of_celery_runs_with_the_settings_of_the_page(tmp_path: Path, own
         start = datetime.now(timezone.utc) + timedelta(seconds=3)
         later = shop.send("add", 1, 2, eta=start)
         shop.worker()
-        assert shop.send("add", 3, 4).get(timeout=PATIENCE) == 7
+        assert shop.send("add", 3, 4).get(timeout=TIMEOUT) == 7
         retried = shop.send("third_time")
-        assert retried.get(timeout=PATIENCE) == retried.id
-        assert later.get(timeout=PATIENCE) == 3
+        assert retried.get(timeout=TIMEOUT) == retried.id
+        assert later.get(timeout=TIMEOUT) == 3
         assert later.date_done >= start
         with Store(own_member.endpoint) as store:
             # A task and each of its retries are messages of their own.
@@ -119,7 +119,7 @@ def test_no_message_is_lost_with_the_leader(tmp_path: Path, monkeypatch: pytest.
         )
         url = client.create_queue(QueueName="mail", Attributes={"VisibilityTimeout": "20"})["QueueUrl"]
         deleted: set[str] = set()
-        deadline = time.monotonic() + 2 * PATIENCE
+        deadline = time.monotonic() + 2 * TIMEOUT
 
         def send(number: int) -> str:
             if number == MESSAGES // 2:
@@ -128,8 +128,8 @@ def test_no_message_is_lost_with_the_leader(tmp_path: Path, monkeypatch: pytest.
 
         def receive() -> None:
             while len(deleted) < MESSAGES and time.monotonic() < deadline:
-                answer = client.receive_message(QueueUrl=url, MaxNumberOfMessages=10, WaitTimeSeconds=1)
-                for message in answer.get("Messages", []):
+                response = client.receive_message(QueueUrl=url, MaxNumberOfMessages=10, WaitTimeSeconds=1)
+                for message in response.get("Messages", []):
                     client.delete_message(QueueUrl=url, ReceiptHandle=message["ReceiptHandle"])
                     deleted.add(message["MessageId"])
 

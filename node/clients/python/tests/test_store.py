@@ -117,9 +117,9 @@ def test_a_batch_of_any_size_is_one_call(store: Store) -> None:
 
 def test_a_refused_item_of_a_batch_names_itself_and_stops_no_other(store: Store) -> None:
     store.create("mail", 1, id="taken")
-    with pytest.raises(BatchError, match=r"1 of 3 items were refused; the first: DUPLICATE") as refused:
+    with pytest.raises(BatchError, match=r"1 of 3 items were refused; the first: DUPLICATE") as rejected:
         store.create_many("mail", [1, NewTask(2, id="taken"), NewTask(3, id="last")])
-    assert [isinstance(result, StoreError) for result in refused.value.results] == [False, True, False]
+    assert [isinstance(result, StoreError) for result in rejected.value.results] == [False, True, False]
     first, _, last = store.claim("mail", tasks_max=5)
     store.release(first)
     with pytest.raises(BatchError) as lost:

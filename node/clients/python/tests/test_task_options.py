@@ -9,21 +9,21 @@ from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING
 
 import pytest
-from conftest import LEASE, PATIENCE, until
+from conftest import LEASE, TIMEOUT, until
 from opentelemetry import trace
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
-from test_worker import at_work
+from test_worker import running_worker
 
 from taskstore import Create, NewTask, Store, StoreError, Task, Worker
-from taskstore.transport.retry import Answer
+from taskstore.transport.retry import Response
 from taskstore.worker import executors
 
 if TYPE_CHECKING:
     from conftest import Member
 
-    from taskstore.transport.retry import NoAnswer, Send
+    from taskstore.transport.retry import Attempt, NoResponse
 
 
 def test_tasks_are_found_and_cancelled_by_their_labels(store: Store) -> None:
@@ -64,19 +64,19 @@ def test_a_thread_that_hangs_loses_its_place_after_the_longest_run(store: Store)
         return "done"
 
     store.set_queue("slow", retry_first=0.01, retry_max=0.01)
-    with at_work(worker):
+    with running_worker(worker):
         try:
             hanging = store.create("slow", "hang", run_max=1)
-            assert hangs.wait(PATIENCE)
+            assert hangs.wait(TIMEOUT)
             store.cancel(hanging.id)
-            assert store.result(store.create("slow").id, PATIENCE) == "done"
+            assert store.result(store.create("slow").id, TIMEOUT) == "done"
         finally:
             is_over.set()
 
 
 def test_only_so_many_threads_are_abandoned(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(executors, "ABANDONED_MAX", 1)
-    pool = executors.Threads(1)
+    pool = executors.ThreadPool(1)
     threads: list[threading.Thread] = []
     gates = [threading.Event(), threading.Event()]
 
@@ -166,10 +166,10 @@ def test_a_store_without_traces_gets_the_tasks_all_the_same(
     class Earlier(Store):
         """`taskstore dev` begins at the highest level, so this refuses in place of an earlier store."""
 
-        def _send(self, send: Send) -> Answer | NoAnswer:
-            if any(name in (send.content or b"") for name in (b'"traceparent"', b'"labels"')):
-                return Answer(status, {}, json.dumps({"reason": reason, "detail": detail}).encode())
-            return super()._send(send)
+        def _send(self, attempt: Attempt) -> Response | NoResponse:
+            if any(name in (attempt.content or b"") for name in (b'"traceparent"', b'"labels"')):
+                return Response(status, {}, json.dumps({"reason": reason, "detail": detail}).encode())
+            return super()._send(attempt)
 
     with Earlier(member.endpoint, namespace=namespace) as store:
         with trace.get_tracer("shop").start_as_current_span("order"):

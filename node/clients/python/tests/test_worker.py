@@ -8,16 +8,16 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 import pytest
-from conftest import LEASE, PATIENCE, until
+from conftest import LEASE, TIMEOUT, until
 
 from taskstore import AsyncStore, Failure, NewTask, Release, Store, StoreError, Task, TaskFailedError, Worker
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from conftest import Member, Program
+    from conftest import Member, WorkerProcess
 
-    from taskstore.transport.retry import Answer, NoAnswer, Send
+    from taskstore.transport.retry import Attempt, NoResponse, Response
 
 HEAD = """
 import os, signal, sys, time
@@ -31,7 +31,7 @@ if __name__ == "__main__":
 
 
 @contextmanager
-def at_work(worker: Worker) -> Iterator[None]:
+def running_worker(worker: Worker) -> Iterator[None]:
     """Run a worker in a thread for as long as the block takes, and let it end cleanly."""
     raised: list[BaseException] = []
 
@@ -47,7 +47,7 @@ def at_work(worker: Worker) -> Iterator[None]:
         yield
     finally:
         worker.stop()
-        thread.join(PATIENCE)
+        thread.join(TIMEOUT)
     assert not thread.is_alive(), "the worker did not stop"
     if raised:
         raise raised[0]
@@ -65,7 +65,7 @@ def test_functions_and_coroutines_do_the_tasks_of_their_queues(store: Store) -> 
         await asyncio.sleep(0.01)
         return bytes(task.payload)
 
-    with at_work(worker):
+    with running_worker(worker):
         sums = store.create_many("sums", [[number, 1] for number in range(300)])
         echoed = store.create("echo", b"hello")
         assert [store.result(one.id) for one in sums] == [number + 1 for number in range(300)]
@@ -92,7 +92,7 @@ def test_a_handler_chooses_what_becomes_of_a_failed_task(store: Store) -> None:
                 return 1 // 0  # type: ignore[return-value]
         return "sent"
 
-    with at_work(worker):
+    with running_worker(worker):
         broken = store.create("mail", "broken").id
         with pytest.raises(TaskFailedError, match="no such address"):
             store.result(broken)
@@ -122,7 +122,7 @@ def test_a_long_task_keeps_its_lease_even_if_its_coroutine_blocks_the_loop(store
         time.sleep(LEASE + 1)
         return "done"
 
-    with at_work(worker):
+    with running_worker(worker):
         ids = [store.create(queue, lease=LEASE).id for queue in ("blocking", "long")]
         for task_id in ids:
             assert store.result(task_id) == "done"
@@ -134,7 +134,7 @@ def test_one_request_extends_the_leases_of_many_tasks(store: Store, monkeypatch:
     sent: list[str] = []
     send = AsyncStore._send
 
-    async def count(self: AsyncStore, request: Send) -> Answer | NoAnswer:
+    async def count(self: AsyncStore, request: Attempt) -> Response | NoResponse:
         sent.append(request.url.rpartition("/")[2])
         return await send(self, request)
 
@@ -144,7 +144,7 @@ def test_one_request_extends_the_leases_of_many_tasks(store: Store, monkeypatch:
     async def work(_: Task) -> None:
         await asyncio.sleep(LEASE + 1)
 
-    with at_work(worker):
+    with running_worker(worker):
         created = store.create_many("mail", [NewTask(lease=LEASE) for _ in range(50)])
         for one in created:
             store.result(one.id)
@@ -178,9 +178,9 @@ def test_a_handler_whose_lease_is_lost_is_cancelled(store: Store, kind: str) -> 
             ended.append("coroutine")
         return "too late"
 
-    with at_work(worker):
+    with running_worker(worker):
         task_id = store.create(kind, lease=LEASE).id
-        assert started.wait(PATIENCE)
+        assert started.wait(TIMEOUT)
         # The token is enough to end the lease.
         store.complete(store.get(task_id), "by another")
         until(lambda: ended == [kind])
@@ -190,7 +190,7 @@ def test_a_handler_whose_lease_is_lost_is_cancelled(store: Store, kind: str) -> 
 
 def test_a_stop_lets_tasks_finish_and_releases_those_that_take_too_long(store: Store) -> None:
     worker = Worker(store, grace=LEASE / 2)
-    started = threading.Barrier(3, timeout=PATIENCE)
+    started = threading.Barrier(3, timeout=TIMEOUT)
     may_end = {"quick": threading.Event(), "slow": threading.Event()}
 
     @worker.handler("mail")
@@ -199,7 +199,7 @@ def test_a_stop_lets_tasks_finish_and_releases_those_that_take_too_long(store: S
         may_end[task.payload].wait()
         return "done"
 
-    with at_work(worker):
+    with running_worker(worker):
         quick, slow = (store.create("mail", name).id for name in may_end)
         started.wait()
         worker.stop()
@@ -213,7 +213,7 @@ def test_a_stop_lets_tasks_finish_and_releases_those_that_take_too_long(store: S
 def test_a_worker_without_work_stops_at_once_and_leaves_no_claim(store: Store) -> None:
     worker = Worker(store, wait=60)
     worker.handler("mail")(lambda _: None)
-    with at_work(worker):
+    with running_worker(worker):
         store.result(store.create("mail").id)
         begin = time.monotonic()
     assert time.monotonic() - begin < 30, "the worker does not wait for the end of its claim"
@@ -244,7 +244,7 @@ def test_a_worker_within_a_program_on_asyncio_ends_with_it(store: Store) -> None
     async def program() -> None:
         serving = asyncio.create_task(worker.serve())
         created = store.create("mail", 0.5)
-        await asyncio.wait_for(started.wait(), PATIENCE)
+        await asyncio.wait_for(started.wait(), TIMEOUT)
         serving.cancel()
         with pytest.raises(asyncio.CancelledError):
             await serving
@@ -256,7 +256,7 @@ def test_a_worker_within_a_program_on_asyncio_ends_with_it(store: Store) -> None
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 @pytest.mark.parametrize("processes", ["False", "True"])
 def test_a_signal_ends_a_worker_cleanly(
-    store: Store, program: Callable[[str], Program], processes: str, number: signal.Signals
+    store: Store, program: Callable[[str], WorkerProcess], processes: str, number: signal.Signals
 ) -> None:
     worker = program(f"""{HEAD}
 worker = Worker(processes={processes}, concurrency=2)
@@ -285,10 +285,10 @@ def test_a_worker_outlives_a_restart_of_the_store(own_member: Member) -> None:
     def work(task: Task) -> int:
         runs.append(task.payload)
         if task.payload == 0:
-            is_back.wait(PATIENCE)
+            is_back.wait(TIMEOUT)
         return int(task.payload)
 
-    with at_work(worker):
+    with running_worker(worker):
         first = store.create("mail", 0).id
         until(lambda: runs)
         own_member.kill()
@@ -317,8 +317,8 @@ def test_nothing_is_lost_when_worker_and_store_stop_and_start_again(own_member: 
                 raise Release
             return int(task.payload)
 
-        with at_work(worker):
-            assert started.wait(PATIENCE)
+        with running_worker(worker):
+            assert started.wait(TIMEOUT)
             if not pause:
                 assert [store.result(one.id) for one in created] == list(range(10))
         own_member.stop()

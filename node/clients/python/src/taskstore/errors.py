@@ -101,7 +101,7 @@ class TaskFailedError(Exception):
         return f"task {self.task.id} is {self.task.state}: {self.task.error or 'no error text'}"
 
 
-CLASSES: dict[str, type[StoreError]] = {
+ERROR_CLASSES: dict[str, type[StoreError]] = {
     "DISK_HIGH_WATER": StoreFullError,
     "DUPLICATE": DuplicateError,
     "LEASE_LOST": LeaseLostError,
@@ -120,6 +120,6 @@ CLASSES: dict[str, type[StoreError]] = {
 }
 
 
-def error_of(reason: str, detail: str, facts: Mapping[str, object] | None = None) -> StoreError:
+def error_for(reason: str, detail: str, facts: Mapping[str, object] | None = None) -> StoreError:
     """Return the exception for a reason."""
-    return CLASSES.get(reason, StoreError)(reason, detail, facts)
+    return ERROR_CLASSES.get(reason, StoreError)(reason, detail, facts)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
 from .protocol.messages import ScheduleOptions as ScheduleOptions
 from .protocol.messages import TaskFields
 from .protocol.messages import TaskOptions as TaskOptions
-from .protocol.tracing import carried
+from .protocol.tracing import current_trace_fields
 from .protocol.wire import JSON_TYPE, Seconds, encode, milliseconds, new_id, to_base64, to_fields
 from .protocol.wire import FailedAttempt as FailedAttempt
 
@@ -34,7 +34,7 @@ class NewTask:
         # Only what is given is sent: a store of an earlier version refuses fields that it does not know.
         self.body: dict[str, object] = {
             "content_type": JSON_TYPE if is_json else "",
-            **carried(),
+            **current_trace_fields(),
             **to_fields(options),
             "id": self.id,
             "payload": to_base64(data),

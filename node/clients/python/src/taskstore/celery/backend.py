@@ -16,8 +16,8 @@ from taskstore.client.records import Put, Unchanged
 from taskstore.errors import OutcomeUnknownError, StoreError, UnavailableError
 
 from .chords import Chord
-from .runtime import changed, expire, remove, store, values
-from .url import SCHEME, Address
+from .runtime import expire, remove, store, values, wait_for_change
+from .url import SCHEME, StoreUrl
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -28,7 +28,7 @@ WAIT_SECONDS = 1.0
 """How long one request waits for a change. In between, Celery looks whether an earlier task has failed."""
 CHORD_SECONDS = 30 * 86_400
 """How long a chord may take, unless `result_chord_expires` says so. Its records go when it ends."""
-PIECE_BYTES = 256 << 10
+CHUNK_BYTES = 256 << 10
 """What a record holds. A saved group takes several: each full one is followed by another."""
 
 
@@ -40,10 +40,10 @@ class Backend(KeyValueStoreBackend):
     supports_native_join = True
     supports_autoexpire = True
 
-    def __init__(self, app: Any, url: str | None = None, **named: Any) -> None:
-        super().__init__(app, url=url, **named)
+    def __init__(self, app: Any, url: str | None = None, **kwargs: Any) -> None:
+        super().__init__(app, url=url, **kwargs)
         options = app.conf.get("result_backend_transport_options") or {}
-        self._address = Address.read(url or f"{SCHEME}://", options)
+        self._address = StoreUrl.read(url or f"{SCHEME}://", options)
 
     @property
     def client(self) -> Store:
@@ -56,11 +56,11 @@ class Backend(KeyValueStoreBackend):
 
     def get(self, key: str) -> bytes | None:
         """Return a value."""
-        pieces: list[bytes] = []
-        while record := self.client.record(_piece(key, len(pieces))):
-            pieces.append(record.value)
-            if len(record.value) < PIECE_BYTES or not key.startswith(self.group_keyprefix):
-                return b"".join(pieces)
+        chunks: list[bytes] = []
+        while record := self.client.record(_chunk_key(key, len(chunks))):
+            chunks.append(record.value)
+            if len(record.value) < CHUNK_BYTES or not key.startswith(self.group_keyprefix):
+                return b"".join(chunks)
         return None
 
     def mget(self, keys: Sequence[str]) -> list[bytes | None]:
@@ -77,8 +77,10 @@ class Backend(KeyValueStoreBackend):
             self._put(key, value, seconds)
             return
         # Readers begin with the first piece, so it comes last.
-        for number in reversed(range(len(value) // PIECE_BYTES + 1)):
-            self._put(_piece(key, number), value[number * PIECE_BYTES : (number + 1) * PIECE_BYTES], seconds)
+        for number in reversed(range(len(value) // CHUNK_BYTES + 1)):
+            self._put(
+                _chunk_key(key, number), value[number * CHUNK_BYTES : (number + 1) * CHUNK_BYTES], seconds
+            )
 
     def _set_with_state(self, key: str, value: str | bytes, state: str) -> None:
         """Set the state of a task, unless it has succeeded.
@@ -142,7 +144,7 @@ class Backend(KeyValueStoreBackend):
         """Note how many parts a chord has."""
         self._chord(self.get_key_for_chord(group_id)).set_size(chord_size)
 
-    def on_chord_part_return(self, request: Any, state: str, result: Any, **named: Any) -> None:
+    def on_chord_part_return(self, request: Any, state: str, result: Any, **kwargs: Any) -> None:
         """Count a finished part of a chord, and start the body after the last one.
 
         A part whose worker dies now is done again. It counts once, and starts the body if it is the last one.
@@ -154,7 +156,7 @@ class Backend(KeyValueStoreBackend):
         found = values(self.client, [self.get_key_for_task(request.id)] if self.expires else [])
         if chord.count(request.id, *(Put(key, value, chord.seconds) for key, value in found.items())):
             request.chord["chord_size"] = 0
-            send_body = partial(super().on_chord_part_return, request, state, result, **named)
+            send_body = partial(super().on_chord_part_return, request, state, result, **kwargs)
             chord.end_with(send_body, self._address.lease)
 
     def incr(self, key: str) -> int:  # noqa: ARG002
@@ -183,9 +185,9 @@ class Backend(KeyValueStoreBackend):
             if left <= 0:
                 message = "The operation timed out."
                 raise CeleryTimeoutError(message)
-            after = changed(self.client, after, min(left, WAIT_SECONDS))
+            after = wait_for_change(self.client, after, min(left, WAIT_SECONDS))
 
 
-def _piece(key: str, number: int) -> str:
+def _chunk_key(key: str, number: int) -> str:
     """Return the key of a piece of a value."""
     return f"{key}/{number}" if number else key

@@ -34,8 +34,8 @@ class Binding(NamedTuple):
     @property
     def key(self) -> str:
         """The key of the record. It is the same for all processes that declare the binding."""
-        words = json.dumps([self.exchange, self.routing_key, self.queue])
-        digest = hashlib.sha256(words.encode()).hexdigest()
+        identity = json.dumps([self.exchange, self.routing_key, self.queue])
+        digest = hashlib.sha256(identity.encode()).hexdigest()
         return prefix_of(self.exchange) + digest[:KEY_HASH_CHARACTERS]
 
     @classmethod
@@ -44,7 +44,7 @@ class Binding(NamedTuple):
         return cls(**record.json)
 
     @property
-    def is_over(self) -> bool:
+    def is_expired(self) -> bool:
         """Whether the queue has expired."""
         return self.used_until is not None and self.used_until < time.time()
 

@@ -11,14 +11,14 @@ from weakref import WeakValueDictionary
 from kombu.transport import virtual
 from kombu.transport.base import to_rabbitmq_queue_arguments
 
-from taskstore.protocol.queue_names import store_queue
+from taskstore.protocol.queue_names import to_queue_name
 from taskstore.protocol.wire import new_id
 from taskstore.task import Complete, NewTask
 from taskstore.v1 import NEW_TASK_KIND_BYTES_MAX
 
 from .bindings import Binding, bind, bindings, expiry
-from .consumer import TASKS_MAX, Inbox, tag_of
-from .runtime import if_allowed
+from .consumer import TASKS_MAX, Consumer, delivery_tag_of
+from .runtime import ignore_permission_denied
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -49,32 +49,32 @@ class Channel(virtual.Channel):
     """Whether priority 9 comes first, as with RabbitMQ, and not 0, as with Redis."""
     from_transport_options = (*virtual.Channel.from_transport_options, "highest_first")
 
-    def __init__(self, connection: Transport, **named: Any) -> None:
-        super().__init__(connection, **named)
+    def __init__(self, connection: Transport, **kwargs: Any) -> None:
+        super().__init__(connection, **kwargs)
         self._transport = connection
         self._store = connection.store
         self._subscriptions: dict[str, Subscription] = {}
         self._expiries: dict[str, float] = {}
         self._unsettled: WeakValueDictionary[str, Any] = WeakValueDictionary()
-        self._opened: Inbox | None = None
+        self._consumer: Consumer | None = None
         self._prefetch = 0
 
     @property
-    def inbox(self) -> Inbox:
+    def consumer(self) -> Consumer:
         """The tasks that this channel has. Producers need none."""
-        if self._opened is None:
-            self._opened = Inbox(self._transport.address, socket.gethostname(), self._arrive)
-            self._opened.limit(self._prefetch)
-        return self._opened
+        if self._consumer is None:
+            self._consumer = Consumer(self._transport.address, socket.gethostname(), self._on_tasks)
+            self._consumer.limit(self._prefetch)
+        return self._consumer
 
-    def _arrive(self, tasks: list[Task]) -> None:
-        self._transport.arrive(self, tasks)
+    def _on_tasks(self, tasks: list[Task]) -> None:
+        self._transport.on_tasks(self, tasks)
 
     # Exchanges and queues.
 
-    def prepare_queue_arguments(self, arguments: dict[str, Any], **named: Any) -> Any:
+    def prepare_queue_arguments(self, arguments: dict[str, Any], **kwargs: Any) -> Any:
         """Name the options of a queue as RabbitMQ does."""
-        return to_rabbitmq_queue_arguments(arguments, **named)
+        return to_rabbitmq_queue_arguments(arguments, **kwargs)
 
     def _new_queue(self, queue: str, *, arguments: dict[str, Any] | None = None, **_: object) -> None:
         expires_ms = (arguments or {}).get("x-expires")
@@ -85,16 +85,16 @@ class Channel(virtual.Channel):
         seconds = self._expiries.get(queue)
         binding = Binding(exchange, routing_key or "", queue, expiry(seconds) if seconds else None)
         # Celery sends straight to a queue that it has made up from a name, so producers need no records.
-        with if_allowed() if exchange == routing_key == queue else nullcontext():
+        with ignore_permission_denied() if exchange == routing_key == queue else nullcontext():
             bind(self._store, binding)
         if seconds:
-            self._transport.use(binding, seconds)
+            self._transport.keep_alive(binding, seconds)
 
     def get_table(self, exchange: str) -> list[tuple[str, str | None, str]]:
         """Return routing key, pattern and queue of each binding."""
         table = []
         for binding in bindings(self._store, exchange):
-            if binding.is_over:
+            if binding.is_expired:
                 self._unbind(binding)
                 self._empty(binding.queue)
             else:
@@ -103,7 +103,7 @@ class Channel(virtual.Channel):
         return table
 
     def _unbind(self, binding: Binding) -> None:
-        self._transport.disuse(binding)
+        self._transport.let_expire(binding)
         self._store.delete(binding.key)
 
     def queue_unbind(self, queue: str, exchange: str = "", routing_key: str = "", **_: object) -> None:
@@ -122,24 +122,24 @@ class Channel(virtual.Channel):
 
     def _empty(self, queue: str) -> None:
         """Remove the messages of a queue that goes. Without the right to delete them, acknowledge them."""
-        with if_allowed():
+        with ignore_permission_denied():
             self._purge(queue)
             return
-        while tasks := self._store.claim(store_queue(queue), tasks_max=TASKS_MAX):
+        while tasks := self._store.claim(to_queue_name(queue), tasks_max=TASKS_MAX):
             self._store.settle([(task, Complete()) for task in tasks])
 
     def _size(self, queue: str) -> int:
         """Return 0 to those who may not count, because Kombu asks whenever a queue is declared."""
-        with if_allowed():
+        with ignore_permission_denied():
             return self._waiting(queue)
         return 0
 
     def _waiting(self, queue: str) -> int:
-        counts: dict[str, Any] = {**self._store.stats(store_queue(queue))}
+        counts: dict[str, Any] = {**self._store.stats(to_queue_name(queue))}
         return sum(counts[state.lower()] for state in WAITING)
 
     def _purge(self, queue: str) -> int:
-        return self._store.act("DELETE", store_queue(queue), states=WAITING)
+        return self._store.act("DELETE", to_queue_name(queue), states=WAITING)
 
     # Publishing.
 
@@ -154,10 +154,10 @@ class Channel(virtual.Channel):
     def _put(self, queue: str, message: dict[str, Any], **_: object) -> None:
         headers = message.get("headers") or {}
         options: dict[str, Any] = {}
-        start = _start(headers.get("eta"))
+        start = _not_before(headers.get("eta"))
         if start is not None:
             options["start"] = start
-        self._store.create(store_queue(queue), message, **self._options(message), **options)
+        self._store.create(to_queue_name(queue), message, **self._options(message), **options)
 
     def _options(self, message: dict[str, Any]) -> dict[str, Any]:
         headers = message.get("headers") or {}
@@ -176,8 +176,8 @@ class Channel(virtual.Channel):
     def basic_qos(self, prefetch_size: int = 0, prefetch_count: int = 0, *_: object, **__: object) -> None:  # noqa: ARG002
         """Limit the messages that are delivered and not acknowledged. 0 stands for no limit."""
         self._prefetch = prefetch_count
-        if self._opened is not None:
-            self._opened.limit(prefetch_count)
+        if self._consumer is not None:
+            self._consumer.limit(prefetch_count)
 
     def basic_consume(
         self,
@@ -197,25 +197,25 @@ class Channel(virtual.Channel):
             self._consume()
 
     def _consume(self) -> None:
-        self.inbox.consume(dict.fromkeys(store_queue(one.queue) for one in self._subscriptions.values()))
+        self.consumer.consume(dict.fromkeys(to_queue_name(one.queue) for one in self._subscriptions.values()))
 
     def deliver(self, task: Task) -> None:
         """Give a task to the consumer of its queue."""
         for subscription in self._subscriptions.values():
-            if store_queue(subscription.queue) == task.queue:
+            if to_queue_name(subscription.queue) == task.queue:
                 message = self._message(task, no_ack=subscription.no_ack)
                 if message is not None:
                     subscription.callback(message)
                 return
-        self.inbox.release(tag_of(task))
+        self.consumer.release(delivery_tag_of(task))
 
     def basic_get(self, queue: str, no_ack: bool = False, **_: object) -> Any:  # noqa: FBT001, FBT002
         """Return a message, or None if the queue is empty."""
-        task = self.inbox.take(store_queue(queue))
+        task = self.consumer.take(to_queue_name(queue))
         return task and self._message(task, no_ack=no_ack)
 
     def _message(self, task: Task, *, no_ack: bool) -> Any:
-        tag = tag_of(task)
+        tag = delivery_tag_of(task)
         try:
             raw = task.payload
             raw["properties"]["delivery_tag"] = tag
@@ -223,48 +223,48 @@ class Channel(virtual.Channel):
                 raw["properties"]["delivery_info"]["redelivered"] = True
             message = self.Message(raw, channel=self)
         except (TypeError, KeyError, ValueError) as error:
-            self.inbox.refuse(tag, f"the payload is no message of Celery: {error!r}")
+            self.consumer.discard(tag, f"the payload is no message of Celery: {error!r}")
             return None
         if no_ack:
-            self.inbox.complete(tag)
+            self.consumer.complete(tag)
         else:
             self._unsettled[tag] = message
         return message
 
     def basic_ack(self, delivery_tag: str, multiple: bool = False) -> None:  # noqa: ARG002, FBT001, FBT002
         """Finish a message."""
-        self.inbox.complete(delivery_tag)
+        self.consumer.complete(delivery_tag)
 
     def basic_reject(self, delivery_tag: str, requeue: bool = False) -> None:  # noqa: FBT001, FBT002
         """Finish a message, or put it back, marked as one that was delivered before."""
         message = self._unsettled.get(delivery_tag)
         if not requeue:
-            self.inbox.refuse(delivery_tag, "the consumer rejected the message")
+            self.consumer.discard(delivery_tag, "the consumer rejected the message")
         elif message is None:
-            self.inbox.release(delivery_tag)
+            self.consumer.release(delivery_tag)
         else:
-            again = message._raw
-            again["properties"]["delivery_info"]["redelivered"] = True
-            self.inbox.replace(delivery_tag, NewTask(again, **self._options(again)))
+            requeued = message._raw
+            requeued["properties"]["delivery_info"]["redelivered"] = True
+            self.consumer.replace(delivery_tag, NewTask(requeued, **self._options(requeued)))
 
     def basic_recover(self, requeue: bool = False) -> None:  # noqa: ARG002, FBT001, FBT002
         """Give all messages back."""
-        self.inbox.release_all()
+        self.consumer.release_all()
 
     def close(self) -> None:
         """Give back what was not acknowledged."""
         if not self.closed:
             self._subscriptions.clear()
-            if self._opened is not None:
-                self._opened.close()
+            if self._consumer is not None:
+                self._consumer.close()
         super().close()
 
     def abandon(self) -> None:
         """Leave a broken connection. Tasks that run go on, and are acknowledged later."""
         self.closed = True
         self._subscriptions.clear()
-        if self._opened is not None:
-            self._opened.abandon(self._unsettled.__contains__)
+        if self._consumer is not None:
+            self._consumer.abandon(self._unsettled.__contains__)
 
 
 def _printable(text: object, bytes_max: int) -> str:
@@ -279,7 +279,7 @@ def _task_id(celery_id: object) -> str:
     return f"{readable}/{new_id()}" if readable else new_id()
 
 
-def _start(eta: object) -> datetime | None:
+def _not_before(eta: object) -> datetime | None:
     """Return the time before which the worker should not get the task. Celery writes it in UTC by default."""
     if not isinstance(eta, str):
         return None

@@ -30,18 +30,18 @@ class Chord(NamedTuple):
     """How long the records of a chord stay that never ends. 0: for ever."""
 
     @property
-    def _end(self) -> str:
+    def _ended_key(self) -> str:
         """The key of a record that says that the body was sent."""
         return f"{self.key}.ended"
 
     def open(self) -> None:
         """Let parts count. A chord that is sent after its end begins anew."""
-        self.store.delete(self._end)
+        self.store.delete(self._ended_key)
 
-    def _once(self, mark: str, *effects: Put | Add) -> Written:
+    def _once(self, marker: str, *effects: Put | Add) -> Written:
         """Write this, unless the mark is there or the chord has ended."""
-        key = f"{self.key}/{mark}"
-        when = [Unchanged(key, revision=0), Unchanged(self._end, revision=0)]
+        key = f"{self.key}/{marker}"
+        when = [Unchanged(key, revision=0), Unchanged(self._ended_key, revision=0)]
         return self.store.write(Put(key, b"", self.seconds), *effects, when=when)
 
     def set_size(self, size: int) -> None:
@@ -66,7 +66,7 @@ class Chord(NamedTuple):
 
     def close(self, seconds: float) -> list[str]:
         """Forget the chord, and let no late part count for `seconds`. Return the ids of its parts."""
-        self.store.write(Delete(self.key), Put(self._end, b"", seconds))
-        marks = remove(self.store, f"{self.key}/")
+        self.store.write(Delete(self.key), Put(self._ended_key, b"", seconds))
+        markers = remove(self.store, f"{self.key}/")
         parts = f"{self.key}/parts/"
-        return [mark.removeprefix(parts) for mark in marks if mark.startswith(parts)]
+        return [marker.removeprefix(parts) for marker in markers if marker.startswith(parts)]

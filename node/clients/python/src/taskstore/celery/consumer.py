@@ -18,15 +18,15 @@ from taskstore.errors import BatchError, StoreError
 from taskstore.protocol.wire import new_id
 from taskstore.task import Complete, Failure, NewTask, Outcome, Release, Task
 from taskstore.v1 import CLAIM_QUEUES_MAX
-from taskstore.worker.prefetch import Reserve
-from taskstore.worker.settler import LOST, REST_SECONDS, Settles
+from taskstore.worker.prefetch import PrefetchBuffer
+from taskstore.worker.settler import LEASE_LOST_ERRORS, RETRY_SECONDS, Settler
 
-from .runtime import background, background_store
+from .runtime import background_loop, background_store
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Iterable
 
-    from .url import Address
+    from .url import StoreUrl
 
 T = TypeVar("T")
 
@@ -34,11 +34,11 @@ log = logging.getLogger("taskstore")
 
 WAIT_SECONDS = 20.0
 """How long one claim waits for a task."""
-TURN_SECONDS = 0.5
+ROTATE_SECONDS = 0.5
 """How long a claim waits where claims take turns, because there are more queues than one may name."""
 TASKS_MAX = 100
 """Tasks of one claim for a consumer without a prefetch limit."""
-LOOK_SECONDS = 0.25
+POLL_SECONDS = 0.25
 """How often the inbox looks for tasks that wait for too long."""
 LAST_CLAIM_SECONDS = 3.0
 """How long a consumer that ends asks for what its last claim got."""
@@ -54,32 +54,32 @@ class Claim(NamedTuple):
     tasks_max: int
 
 
-class Inbox:
+class Consumer:
     """The tasks of one channel."""
 
-    def __init__(self, address: Address, worker: str, arrive: Callable[[list[Task]], None]) -> None:
+    def __init__(self, address: StoreUrl, worker: str, on_tasks: Callable[[list[Task]], None]) -> None:
         self._lease = address.lease
         self._worker = worker[:64]
-        self._arrive = arrive
+        self._on_tasks = on_tasks
         self._process = os.getpid()
-        self._loop = background()
+        self._loop = background_loop()
         self._store = background_store(address)
         self._queues: deque[str] = deque()
         self._limit = 0
         self._held: dict[str, Task] = {}
-        self._reserve: Reserve[Task] = Reserve()
+        self._buffer: PrefetchBuffer[Task] = PrefetchBuffer()
         """The claimed tasks that the consumer does not have yet, because of its prefetch limit."""
-        self._returning: asyncio.Task[None] | None = None
+        self._releasing: asyncio.Task[None] | None = None
         self._is_used: Callable[[str], bool] | None = None
-        self._settles = Settles(self._store)
+        self._settler = Settler(self._store)
         self._claiming: asyncio.Task[None] | None = None
         self._open_claim: Claim | None = None
-        self._keeping: asyncio.Task[None] | None = None
-        self._room = asyncio.Event()
+        self._heartbeat_task: asyncio.Task[None] | None = None
+        self._has_capacity = asyncio.Event()
 
     # Calls from other threads. In a forked process they do nothing, because the tasks are the parent's.
 
-    def _do(self, work: Coroutine[Any, Any, T], seconds: float | None = None) -> T | None:
+    def _run(self, work: Coroutine[Any, Any, T], seconds: float | None = None) -> T | None:
         if self._process != os.getpid():
             work.close()
             return None
@@ -87,36 +87,36 @@ class Inbox:
 
     def consume(self, queues: Iterable[str]) -> None:
         """Claim tasks of these queues from now on, and of no others."""
-        self._do(self._consume(list(queues)))
+        self._run(self._consume(list(queues)))
 
     def limit(self, count: int) -> None:
         """Limit the tasks that are held at a time. 0 stands for no limit."""
         self._limit = count
-        self._later(self._room.set)
+        self._call_soon(self._has_capacity.set)
 
     def take(self, queue: str) -> Task | None:
         """Claim one task, if there is one now."""
-        return self._do(self._take(queue))
+        return self._run(self._take(queue))
 
     def complete(self, tag: str) -> None:
         """Finish a task, without waiting for the store."""
-        self._later(lambda: self._settle(tag, Complete()))
+        self._call_soon(lambda: self._settle(tag, Complete()))
 
-    def refuse(self, tag: str, error: str) -> None:
+    def discard(self, tag: str, error: str) -> None:
         """Discard a task that no consumer can read."""
-        self._later(lambda: self._settle(tag, Failure(error, discard=True)))
+        self._call_soon(lambda: self._settle(tag, Failure(error, discard=True)))
 
     def release(self, tag: str) -> None:
         """Give back a task that nobody has seen."""
-        self._do(self._release([tag]))
+        self._run(self._release([tag]))
 
     def replace(self, tag: str, task: NewTask) -> None:
         """Finish a task and create another one in its queue, or neither."""
-        self._do(self._replace(tag, task))
+        self._run(self._replace(tag, task))
 
     def release_all(self) -> None:
         """Give all tasks back."""
-        self._do(self._release(None))
+        self._run(self._release(None))
 
     def abandon(self, is_used: Callable[[str], bool]) -> None:
         """Claim nothing more, and hold only tasks whose messages are still in use.
@@ -124,16 +124,16 @@ class Inbox:
         Celery drops a broken connection, but goes on with the tasks that run.
         """
         self._is_used = is_used
-        self._later(lambda: asyncio.ensure_future(self._abandon()))
+        self._call_soon(lambda: asyncio.ensure_future(self._abandon()))
 
     def close(self) -> None:
         """Send the last outcomes, and give all other tasks back."""
         try:
-            self._do(self._close(), CLOSE_SECONDS)
+            self._run(self._close(), CLOSE_SECONDS)
         except (StoreError, StillRunningError) as error:
             log.warning("tasks could not be given back, and wait for the end of their leases: %r", error)
 
-    def _later(self, step: Callable[[], object]) -> None:
+    def _call_soon(self, step: Callable[[], object]) -> None:
         if self._process == os.getpid():
             self._loop.call_soon_threadsafe(step)
 
@@ -144,13 +144,13 @@ class Inbox:
             self._claiming.cancel()
             await asyncio.wait({self._claiming})
             self._claiming = None
-            await self._give_back_last_claim()
-            await self._release([tag_of(task) for task in self._reserve.late(float("inf"))])
+            await self._release_last_claim()
+            await self._release([delivery_tag_of(task) for task in self._buffer.overdue(float("inf"))])
         self._queues = deque(queues)
         if queues:
             self._claiming = asyncio.create_task(self._claim_all())
 
-    async def _give_back_last_claim(self) -> None:
+    async def _release_last_claim(self) -> None:
         """Release what the store may have given to a claim that nobody waits for any more."""
         claim, self._open_claim = self._open_claim, None
         if claim is None:
@@ -174,52 +174,52 @@ class Inbox:
     async def _claim_all(self) -> None:
         """Claim as many tasks as there is room for, again and again."""
         while True:
-            room = self._reserve.room(self._free())
-            if not room:
-                self._room.clear()
-                await self._room.wait()
+            capacity = self._buffer.capacity(self._free())
+            if not capacity:
+                self._has_capacity.clear()
+                await self._has_capacity.wait()
                 continue
             if self._open_claim is None:
                 self._open_claim = Claim(
-                    new_id(), list(self._queues)[:CLAIM_QUEUES_MAX], min(room, TASKS_MAX)
+                    new_id(), list(self._queues)[:CLAIM_QUEUES_MAX], min(capacity, TASKS_MAX)
                 )
-            wait = WAIT_SECONDS if len(self._queues) <= CLAIM_QUEUES_MAX else TURN_SECONDS
+            wait = WAIT_SECONDS if len(self._queues) <= CLAIM_QUEUES_MAX else ROTATE_SECONDS
             claim, sent = self._open_claim, time.monotonic()
             try:
                 tasks = await self._claim(claim, wait)
             except StoreError as error:
                 # The same claim, sent again, gets what it may have got already.
                 log.warning("no tasks could be claimed: %s", error)
-                await asyncio.sleep(REST_SECONDS)
+                await asyncio.sleep(RETRY_SECONDS)
                 continue
             self._open_claim = None
             # The store takes tasks of the first queue that has any, so each is the first one in turn.
             self._queues.rotate(-1 if wait == WAIT_SECONDS else -CLAIM_QUEUES_MAX)
             for task in tasks:
                 self._hold(task)
-            self._reserve.add(tasks, claim.tasks_max, sent, self._lease)
+            self._buffer.add(tasks, claim.tasks_max, sent, self._lease)
             self._deliver()
 
     def _free(self) -> int:
         """Return how many more tasks the consumer may have."""
         if not self._limit:
             return TASKS_MAX
-        return self._limit - len(self._held) + len(self._reserve)
+        return self._limit - len(self._held) + len(self._buffer)
 
     def _deliver(self) -> None:
-        tasks = list(self._reserve.take(self._free()))
+        tasks = list(self._buffer.take(self._free()))
         if tasks:
-            self._arrive(tasks)
-        if self._reserve and self._returning is None:
-            self._returning = asyncio.create_task(self._return_late())
+            self._on_tasks(tasks)
+        if self._buffer and self._releasing is None:
+            self._releasing = asyncio.create_task(self._release_overdue())
 
-    async def _return_late(self) -> None:
+    async def _release_overdue(self) -> None:
         """Release the tasks that have waited for too long: the consumer has others that take long."""
-        while self._reserve:
-            await asyncio.sleep(LOOK_SECONDS)
-            for task in self._reserve.late(time.monotonic()):
-                self._settle(tag_of(task), Release())
-        self._returning = None
+        while self._buffer:
+            await asyncio.sleep(POLL_SECONDS)
+            for task in self._buffer.overdue(time.monotonic()):
+                self._settle(delivery_tag_of(task), Release())
+        self._releasing = None
 
     async def _take(self, queue: str) -> Task | None:
         tasks = await self._claim(Claim(new_id(), [queue], 1), wait=0)
@@ -228,20 +228,20 @@ class Inbox:
         return next(iter(tasks), None)
 
     def _hold(self, task: Task) -> None:
-        self._held[tag_of(task)] = task
-        if self._keeping is None:
-            self._keeping = asyncio.create_task(self._keep())
+        self._held[delivery_tag_of(task)] = task
+        if self._heartbeat_task is None:
+            self._heartbeat_task = asyncio.create_task(self._heartbeat())
 
     def _drop(self, tag: str) -> Task | None:
         task = self._held.pop(tag, None)
         if task is not None:
-            self._reserve.ended()
+            self._buffer.ended()
             self._deliver()
-        if self._reserve.room(self._free()):
-            self._room.set()
+        if self._buffer.capacity(self._free()):
+            self._has_capacity.set()
         return task
 
-    async def _keep(self) -> None:
+    async def _heartbeat(self) -> None:
         """Extend all leases after each third of their length."""
         while self._held:
             await asyncio.sleep(self._lease / 3)
@@ -252,28 +252,28 @@ class Inbox:
                 await self._store.extend_many(list(held.values()), self._lease)
             except BatchError as error:
                 for (tag, task), result in zip(held.items(), error.results, strict=True):
-                    if isinstance(result, LOST) and self._drop(tag):
+                    if isinstance(result, LEASE_LOST_ERRORS) and self._drop(tag):
                         log.warning("the lease of task %s is lost, so another worker may do it, too", task.id)
             except StoreError as error:
                 log.warning("leases could not be extended: %s", error)
-        self._keeping = None
+        self._heartbeat_task = None
 
     def _settle(self, tag: str, outcome: Outcome) -> None:
         task = self._drop(tag)
         if task is None:
             return
-        self._settles.put(task, outcome)
+        self._settler.put(task, outcome)
 
     async def _release(self, tags: list[str] | None) -> None:
         for tag in list(self._held) if tags is None else tags:
             self._settle(tag, Release())
-        await self._settles.sent()
+        await self._settler.flush()
 
     async def _abandon(self) -> None:
         await self._consume([])
-        if self._keeping is not None:
-            await asyncio.wait({self._keeping})
-        await self._settles.sent()
+        if self._heartbeat_task is not None:
+            await asyncio.wait({self._heartbeat_task})
+        await self._settler.flush()
         await self._store.close()
 
     async def _replace(self, tag: str, new: NewTask) -> None:
@@ -282,17 +282,17 @@ class Inbox:
             return
         try:
             await self._store.write(Settle(task, Complete()), Create(task.queue, new))
-        except LOST as error:
+        except LEASE_LOST_ERRORS as error:
             log.warning("task %s is not put back, because another worker has it: %s", task.id, error)
 
     async def _close(self) -> None:
         await self._consume([])
         await self._release(None)
-        if self._keeping is not None:
-            self._keeping.cancel()
+        if self._heartbeat_task is not None:
+            self._heartbeat_task.cancel()
         await self._store.close()
 
 
-def tag_of(task: Task) -> str:
+def delivery_tag_of(task: Task) -> str:
     """Return the delivery tag of a claimed task."""
     return f"{task.id}#{task.lease_token}"

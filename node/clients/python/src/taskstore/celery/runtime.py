@@ -20,7 +20,7 @@ from taskstore.errors import StoreError
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from .url import Address
+    from .url import StoreUrl
 
 KEYS_MAX = 100
 """Records of one request. Even large ones then fit into an answer."""
@@ -30,12 +30,12 @@ EFFECTS_MAX = 1_000
 
 
 @cache
-def store(address: Address) -> Store:
+def store(address: StoreUrl) -> Store:
     """Return the client that all threads share."""
     return Store(**dict(address.store), deadline=address.deadline)
 
 
-def background() -> asyncio.AbstractEventLoop:
+def background_loop() -> asyncio.AbstractEventLoop:
     """Return an event loop that runs in a thread of its own until the process ends."""
     return _background(os.getpid())
 
@@ -47,13 +47,13 @@ def _background(_process: int) -> asyncio.AbstractEventLoop:
     return loop
 
 
-def background_store(address: Address) -> AsyncStore:
+def background_store(address: StoreUrl) -> AsyncStore:
     """Return a client for the background."""
     return AsyncStore(**dict(address.store), deadline=address.deadline)
 
 
 @contextmanager
-def if_allowed() -> Iterator[None]:
+def ignore_permission_denied() -> Iterator[None]:
     """Leave out the rest of a block if the store knows the caller, and no rule gives it the right."""
     try:
         yield
@@ -66,12 +66,12 @@ def values(store: Store, keys: Sequence[str]) -> dict[str, bytes]:
     """Return the values of those records that exist."""
     found: dict[str, bytes] = {}
     for start in range(0, len(keys), KEYS_MAX):
-        answer = store.run(store._post("/records:get", {"keys": keys[start : start + KEYS_MAX]}))
-        found |= {record.key: record.value for record in map(Record.read, answer["records"])}
+        response = store.run(store._post("/records:get", {"keys": keys[start : start + KEYS_MAX]}))
+        found |= {record.key: record.value for record in map(Record.read, response["records"])}
     return found
 
 
-def changed(store: Store, after: Position, wait: float) -> Position:
+def wait_for_change(store: Store, after: Position, wait: float) -> Position:
     """Wait up to `wait` seconds for a change of records. Return the position to go on from."""
     try:
         return store.changes(after, wait=wait)[1]

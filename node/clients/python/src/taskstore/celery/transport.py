@@ -15,17 +15,17 @@ from kombu.transport import virtual
 
 from taskstore.client.store import Store
 from taskstore.errors import OutcomeUnknownError, StoreError, UnavailableError
-from taskstore.protocol.wire import end_of
+from taskstore.protocol.wire import deadline_after
 
 from . import channel
 from .bindings import EXPIRY_SECONDS_MIN, Binding, bind, expiry
-from .runtime import background, if_allowed, store
-from .url import SCHEME, Address
+from .runtime import background_loop, ignore_permission_denied, store
+from .url import SCHEME, StoreUrl
 
 if TYPE_CHECKING:
     from taskstore.task import Task
 
-CHECK_SECONDS = 4.0
+CONNECT_SECONDS = 4.0
 """How long a new connection may take, if Celery does not say."""
 
 
@@ -41,17 +41,17 @@ class Transport(virtual.Transport):
         asynchronous=True, exchange_type=frozenset({"direct", "topic", "fanout"})
     )
 
-    def __init__(self, client: Any, **named: Any) -> None:
-        super().__init__(client, **named)
-        self.address = Address.read(client.hostname or f"{SCHEME}://", client.transport_options)
+    def __init__(self, client: Any, **kwargs: Any) -> None:
+        super().__init__(client, **kwargs)
+        self.address = StoreUrl.read(client.hostname or f"{SCHEME}://", client.transport_options)
         self.store = store(self.address)
         self._arrived: deque[tuple[channel.Channel, Task]] = deque()
         self._has_arrived = threading.Event()
-        self._signal: tuple[socket.socket, socket.socket] | None = None
+        self._wakeup: tuple[socket.socket, socket.socket] | None = None
         self._loop: Any = None
         self._process = os.getpid()
-        self._used: dict[str, tuple[Binding, float]] = {}
-        self._using: Any = None
+        self._expiring: dict[str, tuple[Binding, float]] = {}
+        self._renewal: Any = None
 
     def driver_version(self) -> str:
         """Return the version of the API."""
@@ -66,29 +66,29 @@ class Transport(virtual.Transport):
 
         That needs no right, because a refusal is an answer, too.
         """
-        seconds = self.client.connect_timeout or CHECK_SECONDS
-        with Store(**dict(self.address.store), deadline=seconds) as check, if_allowed():
+        seconds = self.client.connect_timeout or CONNECT_SECONDS
+        with Store(**dict(self.address.store), deadline=seconds) as check, ignore_permission_denied():
             check.queues(limit=1)
         super().establish_connection()
         return self
 
     # Messages arrive in the background, and are delivered in the thread of the consumer.
 
-    def arrive(self, receiver: channel.Channel, tasks: list[Task]) -> None:
+    def on_tasks(self, receiver: channel.Channel, tasks: list[Task]) -> None:
         """Note tasks that have come for a channel. The consumer sees all of them at once."""
         self._arrived.extend([(receiver, task) for task in tasks])
         self._has_arrived.set()
         self._wake()
 
     def _wake(self) -> None:
-        signal = self._signal
-        if signal is not None:
+        wakeup = self._wakeup
+        if wakeup is not None:
             with suppress(OSError):  # A full buffer wakes the loop as well. A closed one has no readers.
-                signal[1].send(b"\0")
+                wakeup[1].send(b"\0")
 
     def drain_events(self, connection: Any, timeout: float | None = None) -> None:  # noqa: ARG002
         """Deliver what has come, or wait up to `timeout` for a first message."""
-        end = end_of(timeout)
+        end = deadline_after(timeout)
         while not self._arrived:
             left = end - time.monotonic()
             if not self._has_arrived.wait(None if timeout is None else max(left, 0)):
@@ -103,18 +103,18 @@ class Transport(virtual.Transport):
 
     def register_with_event_loop(self, connection: Any, loop: Any) -> None:  # noqa: ARG002
         """Let the event loop of a worker deliver messages."""
-        if self._signal is None:
-            self._signal = socket.socketpair()
-            for end in self._signal:
+        if self._wakeup is None:
+            self._wakeup = socket.socketpair()
+            for end in self._wakeup:
                 end.settimeout(0)
             self._loop = loop
-        loop.add_reader(self._signal[0].fileno(), self._on_signal)
+        loop.add_reader(self._wakeup[0].fileno(), self._on_wakeup)
         self._wake()
 
-    def _on_signal(self) -> None:
-        if self._signal is not None:
+    def _on_wakeup(self) -> None:
+        if self._wakeup is not None:
             with suppress(BlockingIOError):
-                self._signal[0].recv(4_096)
+                self._wakeup[0].recv(4_096)
         try:
             self._deliver_all()
         except BaseException:
@@ -123,20 +123,20 @@ class Transport(virtual.Transport):
 
     # Queues with an expiry.
 
-    def use(self, binding: Binding, seconds: float) -> None:
+    def keep_alive(self, binding: Binding, seconds: float) -> None:
         """Keep a queue with an expiry until the connection is closed."""
-        self._used[binding.key] = binding, seconds
-        if self._using is None:
-            self._using = asyncio.run_coroutine_threadsafe(self._use_all(), background())
+        self._expiring[binding.key] = binding, seconds
+        if self._renewal is None:
+            self._renewal = asyncio.run_coroutine_threadsafe(self._renew_bindings(), background_loop())
 
-    def disuse(self, binding: Binding) -> None:
+    def let_expire(self, binding: Binding) -> None:
         """Let a queue expire."""
-        self._used.pop(binding.key, None)
+        self._expiring.pop(binding.key, None)
 
-    async def _use_all(self) -> None:
+    async def _renew_bindings(self) -> None:
         while True:
             await asyncio.sleep(EXPIRY_SECONDS_MIN / 4)
-            for binding, seconds in list(self._used.values()):
+            for binding, seconds in list(self._expiring.values()):
                 with suppress(StoreError):
                     renewed = binding._replace(used_until=expiry(seconds))
                     await asyncio.to_thread(bind, self.store, renewed)
@@ -146,7 +146,7 @@ class Transport(virtual.Transport):
     def close_connection(self, connection: Any) -> None:
         """Close all channels."""
         super().close_connection(connection)
-        self._leave()
+        self._clean_up()
 
     def _collect(self, connection: Any) -> None:  # noqa: ARG002
         """Drop a broken connection, or in a forked process that of the parent."""
@@ -154,17 +154,17 @@ class Transport(virtual.Transport):
             one.abandon()
         self._avail_channels.clear()
         self.channels.clear()
-        self._leave()
+        self._clean_up()
 
-    def _leave(self) -> None:
+    def _clean_up(self) -> None:
         if self._process != os.getpid():
             return  # The event loops belong to the parent, also here.
-        if self._using is not None:
-            self._using.cancel()
-            self._using = None
-        signal, self._signal = self._signal, None
-        if signal is not None:
+        if self._renewal is not None:
+            self._renewal.cancel()
+            self._renewal = None
+        wakeup, self._wakeup = self._wakeup, None
+        if wakeup is not None:
             with suppress(Exception):
-                self._loop.remove_reader(signal[0].fileno())
-            for end in signal:
+                self._loop.remove_reader(wakeup[0].fileno())
+            for end in wakeup:
                 end.close()

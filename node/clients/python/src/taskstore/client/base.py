@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar,
 from urllib.parse import quote
 
 from taskstore.errors import StoreError
-from taskstore.protocol.tracing import may_refuse_trace, untraced
+from taskstore.protocol.tracing import may_be_trace_rejection, without_trace
 from taskstore.protocol.wire import Seconds, milliseconds
-from taskstore.transport.retry import Flow, Members, Request
+from taskstore.transport.retry import Flow, Request, Retrier
 from taskstore.v1 import CLAIM_WAIT_MS_MAX, LIST_PAGE_SIZE_MAX
 
 if TYPE_CHECKING:
@@ -27,20 +27,20 @@ WAIT_SECONDS_MAX = CLAIM_WAIT_MS_MAX / 1_000
 """The longest wait of one request. A longer wait takes several requests."""
 
 
-class Call(Generic[P, T]):
+class Operation(Generic[P, T]):
     """A method that a `Store` carries out before it returns, and an `AsyncStore` when it is awaited."""
 
     def __init__(self, flow: Callable[Concatenate[Any, P], Flow[T]]) -> None:
         self._flow = flow
 
-        def call(store: Any, *args: P.args, **named: P.kwargs) -> Any:
-            return store.run(flow(store, *args, **named))
+        def call(store: Any, *args: P.args, **kwargs: P.kwargs) -> Any:
+            return store.run(flow(store, *args, **kwargs))
 
         self._call = functools.update_wrapper(call, flow)
         functools.update_wrapper(self, flow)
 
     @overload
-    def __get__(self, store: None, owner: type) -> Call[P, T]: ...
+    def __get__(self, store: None, owner: type) -> Operation[P, T]: ...
     @overload
     def __get__(self, store: Store, owner: type) -> Callable[P, T]: ...
     @overload
@@ -48,17 +48,17 @@ class Call(Generic[P, T]):
     def __get__(self, store: Any, owner: type) -> Any:
         return self if store is None else MethodType(self._call, store)
 
-    def __call__(self, store: Requests, *args: P.args, **named: P.kwargs) -> Flow[T]:
+    def __call__(self, store: BaseClient, *args: P.args, **kwargs: P.kwargs) -> Flow[T]:
         """Return the steps, for another method to take."""
-        return self._flow(store, *args, **named)
+        return self._flow(store, *args, **kwargs)
 
 
-class Requests:
+class BaseClient:
     """Sends what calls ask for to the namespace of the settings."""
 
     def __init__(self, settings: Settings, deadline: Seconds) -> None:
         self.settings = settings
-        self._members = Members(settings.urls, milliseconds(deadline) / 1_000, settings.token_file)
+        self._retrier = Retrier(settings.urls, milliseconds(deadline) / 1_000, settings.token_file)
         self._base = f"/v1/namespaces/{quote(settings.namespace, safe='')}"
 
     def _post(
@@ -66,29 +66,29 @@ class Requests:
     ) -> Flow[Any]:
         seconds = float("inf") if deadline is None else milliseconds(deadline) / 1_000
         request = Request("POST", self._base + path, body, wait=milliseconds(wait) / 1_000, seconds=seconds)
-        return self._members.send(request)
+        return self._retrier.send(request)
 
-    def _post_tasks(self, path: str, body: Mapping[str, object], *, wait: Seconds = 0) -> Flow[Any]:
+    def _post_traced(self, path: str, body: Mapping[str, object], *, wait: Seconds = 0) -> Flow[Any]:
         """Send new tasks. Nobody has asked for their trace, so it must not get them refused."""
         try:
             return (yield from self._post(path, body, wait=wait))
         except StoreError as error:
-            if not may_refuse_trace(error) or (plain := untraced(body)) == body:
+            if not may_be_trace_rejection(error) or (plain := without_trace(body)) == body:
                 raise
         return (yield from self._post(path, plain, wait=wait))
 
     def _put(self, path: str, body: Mapping[str, object]) -> Flow[Any]:
-        return self._members.send(Request("PUT", self._base + path, body))
+        return self._retrier.send(Request("PUT", self._base + path, body))
 
     def _delete(self, path: str, query: Mapping[str, object] | None = None) -> Flow[Any]:
-        return self._members.send(Request("DELETE", self._base + path, query=query))
+        return self._retrier.send(Request("DELETE", self._base + path, query=query))
 
     def _get(self, path: str, query: Mapping[str, object] | None = None, *, wait: Seconds = 0) -> Flow[Any]:
         seconds = milliseconds(wait) / 1_000
-        request = Request("GET", self._base + path, query=query, wait=seconds, changes=False)
-        return self._members.send(request)
+        request = Request("GET", self._base + path, query=query, wait=seconds, mutates=False)
+        return self._retrier.send(request)
 
-    def _pages(self, path: str, query: dict[str, object], name: str, limit: int | None) -> Flow[list[Any]]:
+    def _paginate(self, path: str, query: dict[str, object], name: str, limit: int | None) -> Flow[list[Any]]:
         """Return the first items of a list, or all without a limit."""
         found: list[Any] = []
         while limit is None or len(found) < limit:

@@ -30,7 +30,7 @@ def batches(groups: Iterable[Sequence[int]], sizes: Sequence[int]) -> Iterator[l
         yield batch
 
 
-class Creates(NamedTuple):
+class CreatePlan(NamedTuple):
     """The plan by which many tasks are created."""
 
     requests: list[list[int]]
@@ -39,7 +39,7 @@ class Creates(NamedTuple):
     """Tasks that may start only after the last request, so that their parents wait for all children."""
 
     @classmethod
-    def plan(cls, tasks: Sequence[NewTask]) -> Creates:
+    def plan(cls, tasks: Sequence[NewTask]) -> CreatePlan:
         """Plan the requests.
 
         A parent can wait only for children of its own request, or for more as long as it waits for one. So
@@ -58,18 +58,18 @@ class Creates(NamedTuple):
             parent: min(items, key=lambda item: tasks[item].has_start) for parent, items in children.items()
         }
         last: dict[int, int] = {}
-        lines = []
+        chains = []
         for item in range(len(tasks)):
-            line: list[int] = []
-            following: int | None = item
-            while following is not None and following not in last:
-                line.append(following)
-                last[following] = following
-                following = first.get(tasks[following].id)
-            for one in line:
-                last[one] = line[-1]
-            lines.append(line)
-        requests = list(batches(filter(None, lines), sizes))
+            chain: list[int] = []
+            child: int | None = item
+            while child is not None and child not in last:
+                chain.append(child)
+                last[child] = child
+                child = first.get(tasks[child].id)
+            for one in chain:
+                last[one] = chain[-1]
+            chains.append(chain)
+        requests = list(batches(filter(None, chains), sizes))
         request_of = {item: number for number, request in enumerate(requests) for item in request}
         held = {
             last[first[parent]]

@@ -6,12 +6,12 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, cast
 from urllib.parse import quote
 
-from taskstore.errors import error_of
+from taskstore.errors import error_for
 from taskstore.protocol.messages import QueueRules as QueueRules  # noqa: TC001
 from taskstore.protocol.messages import QueueStats as QueueStats  # noqa: TC001
 from taskstore.protocol.wire import to_fields, to_options
 
-from .base import Call, Requests
+from .base import BaseClient, Operation
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -58,33 +58,33 @@ class ListedQueue:
     stats: QueueStats
 
 
-class QueueCalls(Requests):
+class QueueOperations(BaseClient):
     """The calls about whole queues."""
 
-    @Call
+    @Operation
     def queue(self, name: str) -> Flow[Queue]:
         """Return a queue. One that never had a task or a rule is empty."""
         return Queue.read((yield from self._get(f"/queues/{quote(name, safe='')}")))
 
-    @Call
+    @Operation
     def stats(self, queue: str) -> Flow[QueueStats]:
         """Return how many tasks of a queue are in each state, and its counters."""
         return cast("QueueStats", (yield from self._get(f"/queues/{quote(queue, safe='')}/stats")))
 
-    @Call
+    @Operation
     def queues(self, prefix: str = "", *, limit: int | None = 100) -> Flow[list[ListedQueue]]:
         """Return the first queues whose names start like this, in the order of their names."""
-        found = yield from self._pages("/queues", {"prefix": prefix}, "queues", limit)
+        found = yield from self._paginate("/queues", {"prefix": prefix}, "queues", limit)
         return [ListedQueue(name=one["queue"], paused=one["paused"], stats=one["stats"]) for one in found]
 
-    @Call
+    @Operation
     def set_queue(self, name: str, **rules: Unpack[QueueRules]) -> Flow[Queue]:
         """Change these rules of a queue, and leave the others as they are."""
         path = f"/queues/{quote(name, safe='')}"
         before = (yield from self._get(path))["rules"]
         return Queue.read((yield from self._put(path, {**before, **to_fields(rules)})))
 
-    @Call
+    @Operation
     def delete_queue(self, name: str, *, with_tasks: bool = False) -> Flow[None]:
         """Delete a queue, its settings and its finished tasks. `with_tasks` deletes unfinished tasks too.
 
@@ -102,15 +102,15 @@ class QueueCalls(Requests):
             if remaining >= previous:
                 leftover = f"{remaining} tasks" if remaining else "its settings"
                 detail = f"queue {name} was not deleted: {leftover} remain; stop its producers and try again"
-                raise error_of("WRONG_STATE", detail, {"queue": name})
+                raise error_for("WRONG_STATE", detail, {"queue": name})
             previous = remaining
 
-    @Call
+    @Operation
     def pause(self, queue: str) -> Flow[Queue]:
         """Give no more tasks of a queue to workers. Running tasks go on, and new ones are accepted."""
         return Queue.read((yield from self._post(f"/queues/{quote(queue, safe='')}:pause", {})))
 
-    @Call
+    @Operation
     def resume(self, queue: str) -> Flow[Queue]:
         """End the pause of a queue."""
         return Queue.read((yield from self._post(f"/queues/{quote(queue, safe='')}:resume", {})))

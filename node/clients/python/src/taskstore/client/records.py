@@ -10,10 +10,10 @@ from urllib.parse import quote
 
 from taskstore.errors import ConflictError, LeaseLostError
 from taskstore.protocol.messages import RecordFields
-from taskstore.protocol.wire import Seconds, encode, end_of, milliseconds, new_id, to_base64
+from taskstore.protocol.wire import Seconds, deadline_after, encode, milliseconds, new_id, to_base64
 from taskstore.task import NewTask, Outcome, Task
 
-from .base import WAIT_SECONDS_MAX, Call, Requests
+from .base import WAIT_SECONDS_MAX, BaseClient, Operation
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -161,25 +161,25 @@ def _effect(effect: Effect) -> dict[str, object]:
             return {"settle": outcome.settle(task.lease_body)}
 
 
-class RecordCalls(Requests):
+class RecordOperations(BaseClient):
     """The calls about records."""
 
-    @Call
+    @Operation
     def record(self, key: str) -> Flow[Record | None]:
         """Return a record, or None if there is none."""
-        answer = yield from self._post("/records:get", {"keys": [key]})
-        return next(map(Record.read, answer["records"]), None)
+        response = yield from self._post("/records:get", {"keys": [key]})
+        return next(map(Record.read, response["records"]), None)
 
-    @Call
+    @Operation
     def records(
         self, prefix: str = "", *, limit: int | None = 100, descending: bool = False
     ) -> Flow[list[Record]]:
         """Return the first records whose keys start like this, in the order of their keys."""
         query: dict[str, object] = {"prefix": prefix, "descending": str(descending).lower()}
-        found = yield from self._pages("/records", query, "records", limit)
+        found = yield from self._paginate("/records", query, "records", limit)
         return [Record.read(record) for record in found]
 
-    @Call
+    @Operation
     def write(self, *effects: Effect, when: Sequence[Condition] = (), wait: Seconds = 0) -> Flow[Written]:
         """Do all of this, or nothing: if a condition does not hold, or a record is leased by another holder.
 
@@ -190,20 +190,20 @@ class RecordCalls(Requests):
             "conditions": [_condition(condition) for condition in when],
             "effects": [_effect(effect) for effect in effects],
         }
-        answer = yield from self._post_tasks("/records:write", body, wait=wait)
-        found = [Record.read(record) for record in answer["found"]]
+        response = yield from self._post_traced("/records:write", body, wait=wait)
+        found = [Record.read(record) for record in response["found"]]
         return Written(
-            answer["done"], int(answer["revision"]), [int(total) for total in answer["added"]], found
+            response["done"], int(response["revision"]), [int(total) for total in response["added"]], found
         )
 
-    def _change(
+    def _write_one(
         self, effect: Effect, revision: int | None = None, lease: Lease | None = None, wait: Seconds = 0
     ) -> Flow[Written]:
         """Write one record. Raise `ConflictError` if that was not done."""
         key = str(effect[0])
         when: list[Condition] = [] if revision is None else [Unchanged(key, revision)]
         when += [lease] if lease else []
-        written = yield from RecordCalls.write(self, effect, when=when, wait=wait)
+        written = yield from RecordOperations.write(self, effect, when=when, wait=wait)
         if written.done:
             return written
         found = next(iter(written.found), None)
@@ -216,7 +216,7 @@ class RecordCalls(Requests):
             detail = f"record {key} has revision {found.revision}" if found else f"there is no record {key}"
         raise ConflictError("REVISION_MISMATCH", detail, written.found)
 
-    @Call
+    @Operation
     def put(
         self,
         key: str,
@@ -231,22 +231,22 @@ class RecordCalls(Requests):
         With `revision`, the record must still have that one, or not exist if it is 0. A leased record changes
         only with its `lease`.
         """
-        return (yield from self._change(Put(key, value, ttl), revision, lease)).revision
+        return (yield from self._write_one(Put(key, value, ttl), revision, lease)).revision
 
-    @Call
+    @Operation
     def delete(self, key: str, *, revision: int | None = None, lease: Lease | None = None) -> Flow[None]:
         """Remove a record, if there is one. The conditions are those of `put`."""
-        yield from self._change(Delete(key), revision, lease)
+        yield from self._write_one(Delete(key), revision, lease)
 
-    @Call
+    @Operation
     def add(self, key: str, by: int = 1, *, maximum: int | None = None, ttl: Seconds = 0) -> Flow[int]:
         """Add to the number that is the value, and return the sum. `ttl` counts from the first add.
 
         Raise `ConflictError` if the sum would be greater than `maximum`.
         """
-        return (yield from self._change(Add(key, by, maximum, ttl))).added[0]
+        return (yield from self._write_one(Add(key, by, maximum, ttl))).added[0]
 
-    @Call
+    @Operation
     def acquire(
         self,
         key: str,
@@ -260,34 +260,34 @@ class RecordCalls(Requests):
 
         Wait up to `wait` for the lease, or without end if that is None; then raise `ConflictError`.
         """
-        return (yield from self._take(key, holder=holder, lease=lease, wait=wait, drop=drop))[0]
+        return (yield from self._acquire(key, holder=holder, lease=lease, wait=wait, drop=drop))[0]
 
-    def _take(
+    def _acquire(
         self, key: str, *, holder: str, lease: Seconds, wait: Seconds | None, drop: bool
     ) -> Flow[tuple[Lease, float]]:
         """Do what `acquire` does. Return also a moment of the monotonic clock before which no lease began."""
-        end = end_of(wait)
-        late = (milliseconds(lease) / 1_000 or LEASE_SECONDS) / 3
+        end = deadline_after(wait)
+        stale_after = (milliseconds(lease) / 1_000 or LEASE_SECONDS) / 3
         while True:
-            asked = time.monotonic()
-            left = max(end - asked, 0.0)
+            sent_at = time.monotonic()
+            left = max(end - sent_at, 0.0)
             try:
                 effect = Acquire(key, holder, lease, drop)
-                written = yield from self._change(effect, wait=min(left, WAIT_SECONDS_MAX))
-                taken = Lease(key, written.revision)
-                while time.monotonic() - asked > late:
+                written = yield from self._write_one(effect, wait=min(left, WAIT_SECONDS_MAX))
+                acquired = Lease(key, written.revision)
+                while time.monotonic() - sent_at > stale_after:
                     # The lease began at an unknown moment of the wait.
-                    asked = time.monotonic()
-                    yield from RecordCalls.extend_lease(self, taken, lease)
+                    sent_at = time.monotonic()
+                    yield from RecordOperations.extend_lease(self, acquired, lease)
             except LeaseLostError:
                 continue
             except ConflictError:
                 if left <= WAIT_SECONDS_MAX:
                     raise
             else:
-                return taken, asked
+                return acquired, sent_at
 
-    @Call
+    @Operation
     def extend_lease(
         self, lease: Lease, length: Seconds = 0, *, deadline: Seconds | None = None
     ) -> Flow[float]:
@@ -297,25 +297,25 @@ class RecordCalls(Requests):
         """
         body = {"lease_token": str(lease.token), "lease_ms": milliseconds(length)}
         path = f"/records/{quote(lease.key, safe='')}:extend"
-        answer = yield from self._post(path, body, deadline=deadline)
-        return float(answer["lease_ms"]) / 1_000
+        response = yield from self._post(path, body, deadline=deadline)
+        return float(response["lease_ms"]) / 1_000
 
-    @Call
+    @Operation
     def release_lease(self, lease: Lease) -> Flow[None]:
         """End the lease on a record."""
         body = {"lease_token": str(lease.token)}
         yield from self._post(f"/records/{quote(lease.key, safe='')}:release", body)
 
-    @Call
+    @Operation
     def position(self, prefix: str = "") -> Flow[Position]:
         """Return the position from which `changes` are new. Read the records only after this call."""
         page = yield from self._get("/records", {"prefix": prefix, "page_size": 1})
         return Position(prefix, int(page["revision"]))
 
-    @Call
+    @Operation
     def changes(self, after: Position, *, wait: Seconds = 0) -> Flow[tuple[list[Change], Position]]:
         """Return what has changed since a position, and the next one. Wait up to `wait` for a change."""
         body = {"prefix": after.prefix, "after_revision": str(after.revision), "after_key": after.key}
-        answer = yield from self._post("/records:changes", body, wait=wait)
-        changes = [Change(Record.read(one["record"]), one["removed"]) for one in answer["changes"]]
-        return changes, Position(after.prefix, int(answer["revision"]), answer["last_key"])
+        response = yield from self._post("/records:changes", body, wait=wait)
+        changes = [Change(Record.read(one["record"]), one["removed"]) for one in response["changes"]]
+        return changes, Position(after.prefix, int(response["revision"]), response["last_key"])

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any, cast
 from urllib.parse import quote
 
 from taskstore.errors import ScheduleNotFoundError
-from taskstore.protocol.tracing import untraced
+from taskstore.protocol.tracing import without_trace
 from taskstore.protocol.wire import Seconds, decode, milliseconds, moment, new_id, to_options
 from taskstore.task import Created, NewTask, ScheduleOptions
 
-from .base import Call, Requests
+from .base import BaseClient, Operation
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -64,21 +64,21 @@ class Schedule:
         )
 
 
-class ScheduleCalls(Requests):
+class ScheduleOperations(BaseClient):
     """The calls about schedules."""
 
-    @Call
+    @Operation
     def schedule(self, name: str) -> Flow[Schedule]:
         """Return a schedule. Raise `ScheduleNotFoundError` if there is none."""
         return Schedule.read((yield from self._get(_path(name))))
 
-    @Call
+    @Operation
     def schedules(self, *, limit: int | None = 100) -> Flow[list[Schedule]]:
         """Return the first schedules in the order of their names, or all without a limit."""
-        found = yield from self._pages("/schedules", {}, "schedules", limit)
+        found = yield from self._paginate("/schedules", {}, "schedules", limit)
         return [Schedule.read(schedule) for schedule in found]
 
-    @Call
+    @Operation
     def set_schedule(
         self,
         name: str,
@@ -98,7 +98,7 @@ class ScheduleCalls(Requests):
         """
         if paused is None:
             try:
-                paused = (yield from ScheduleCalls.schedule(self, name)).paused
+                paused = (yield from ScheduleOperations.schedule(self, name)).paused
             except ScheduleNotFoundError:
                 paused = False
         # The store makes an id for each tick, and refuses one that was given in spite of the types.
@@ -109,7 +109,7 @@ class ScheduleCalls(Requests):
             "time_zone": time_zone,
             "every_ms": milliseconds(every),
             # Ticks do not belong to the trace of the program that sets the schedule.
-            "task": {**untraced(NewTask(payload, **options).body), "id": given.get("id", "")},
+            "task": {**without_trace(NewTask(payload, **options).body), "id": given.get("id", "")},
             "paused": paused,
         }
         return Schedule.read((yield from self._put(_path(name), body)))
@@ -119,25 +119,25 @@ class ScheduleCalls(Requests):
         body = {field: found[field] for field in ("queue", "cron", "time_zone", "every_ms")}
         # An answer has a JSON payload in two forms, and a request must have one.
         task = {field: value for field, value in found["task"].items() if field != "json"}
-        answer = yield from self._put(_path(name), {**body, "task": task, "paused": paused})
-        return Schedule.read(answer)
+        response = yield from self._put(_path(name), {**body, "task": task, "paused": paused})
+        return Schedule.read(response)
 
-    @Call
+    @Operation
     def pause_schedule(self, name: str) -> Flow[Schedule]:
         """Create no more tasks. Ticks that are missed meanwhile are not made up for."""
         return (yield from self._set_paused(name, paused=True))
 
-    @Call
+    @Operation
     def resume_schedule(self, name: str) -> Flow[Schedule]:
         """End the pause of a schedule."""
         return (yield from self._set_paused(name, paused=False))
 
-    @Call
+    @Operation
     def run_schedule(self, name: str) -> Flow[Created]:
         """Create a task of a schedule now. The schedule goes on as before, and may be paused."""
         return Created.read((yield from self._post(f"{_path(name)}:run", {"id": new_id()})))
 
-    @Call
+    @Operation
     def delete_schedule(self, name: str) -> Flow[None]:
         """Remove a schedule, if there is one. Tasks that it has created stay."""
         yield from self._delete(_path(name))

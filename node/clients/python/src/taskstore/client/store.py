@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from taskstore.protocol.wire import Seconds, milliseconds
 from taskstore.transport.async_connection import AsyncConnections
 from taskstore.transport.connection import Connections
-from taskstore.transport.retry import Answer, Flow, NoAnswer, Send
+from taskstore.transport.retry import Attempt, Flow, NoResponse, Response
 from taskstore.transport.settings import Settings
 
 from .locks import AsyncLock, Lock
-from .queues import QueueCalls
-from .records import Record, RecordCalls
-from .schedules import ScheduleCalls
-from .tasks import TaskCalls
+from .queues import QueueOperations
+from .records import Record, RecordOperations
+from .schedules import ScheduleOperations
+from .tasks import TaskOperations
 from .watch import Watch
 
 if TYPE_CHECKING:
@@ -32,7 +32,7 @@ DEADLINE_SECONDS = 30.0
 LOCK_SECONDS = 30.0
 
 
-class _Client(TaskCalls, QueueCalls, ScheduleCalls, RecordCalls, Generic[L]):
+class _Client(TaskOperations, QueueOperations, ScheduleOperations, RecordOperations, Generic[L]):
     _lock_class: Callable[[Any, str, float, dict[str, Any]], L]
 
     def __init__(
@@ -88,23 +88,23 @@ class Store(_Client[Lock]):
 
     def run(self, flow: Flow[T]) -> T:
         """Carry out the steps of a call."""
-        reply: Answer | NoAnswer | None = None
+        response: Response | NoResponse | None = None
         try:
             while True:
-                step = flow.send(reply)
-                if isinstance(step, Send):
-                    reply = self._send(step)
+                step = flow.send(response)
+                if isinstance(step, Attempt):
+                    response = self._send(step)
                 else:
                     time.sleep(step)
         except StopIteration as end:
             return end.value  # type: ignore[no-any-return]
 
-    def _send(self, send: Send) -> Answer | NoAnswer:
+    def _send(self, attempt: Attempt) -> Response | NoResponse:
         # A forked process must not share the connections of its parent.
         process = os.getpid()
-        opened = self._by_process.get(process)
+        connections = self._by_process.get(process)
         # Threads that come here at the same time all use what the first of them has made.
-        return (opened or self._by_process.setdefault(process, Connections(self.settings))).send(send)
+        return (connections or self._by_process.setdefault(process, Connections(self.settings))).send(attempt)
 
     def watch(self, prefix: str = "") -> Iterator[dict[str, Record]]:
         """Yield all records whose keys start like this, by key: at once, and again after changes.
@@ -117,9 +117,9 @@ class Store(_Client[Lock]):
 
     def close(self) -> None:
         """Close the connections. The next call opens new ones."""
-        opened = self._by_process.pop(os.getpid(), None)
-        if opened is not None:
-            opened.close()
+        connections = self._by_process.pop(os.getpid(), None)
+        if connections is not None:
+            connections.close()
 
     def __enter__(self) -> Store:
         return self
@@ -136,23 +136,23 @@ class AsyncStore(_Client[AsyncLock]):
 
     async def run(self, flow: Flow[T]) -> T:
         """Carry out the steps of a call."""
-        reply: Answer | NoAnswer | None = None
+        response: Response | NoResponse | None = None
         try:
             while True:
-                step = flow.send(reply)
-                if isinstance(step, Send):
-                    reply = await self._send(step)
+                step = flow.send(response)
+                if isinstance(step, Attempt):
+                    response = await self._send(step)
                 else:
                     await asyncio.sleep(step)
         except StopIteration as end:
             return end.value  # type: ignore[no-any-return]
 
-    async def _send(self, send: Send) -> Answer | NoAnswer:
+    async def _send(self, attempt: Attempt) -> Response | NoResponse:
         # Connections belong to the event loop that opened them.
         loop = asyncio.get_running_loop()
         if self._connections is None or self._connections.loop is not loop:
             self._connections = AsyncConnections(loop, self.settings)
-        return await self._connections.send(send)
+        return await self._connections.send(attempt)
 
     async def watch(self, prefix: str = "") -> AsyncIterator[dict[str, Record]]:
         """Yield all records whose keys start like this, by key: at once, and again after changes.

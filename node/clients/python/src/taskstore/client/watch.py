@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from taskstore.errors import StoreError
 
-from .records import Position, Record, RecordCalls
+from .records import Position, Record, RecordOperations
 
 if TYPE_CHECKING:
     from taskstore.transport.retry import Flow
@@ -18,7 +18,7 @@ WAIT_SECONDS = 30.0
 class Watch:
     """The records whose keys start with a prefix, as the store has told them."""
 
-    def __init__(self, store: RecordCalls, prefix: str) -> None:
+    def __init__(self, store: RecordOperations, prefix: str) -> None:
         self._store = store
         self._prefix = prefix
         self._records: dict[str, Record] = {}
@@ -29,8 +29,8 @@ class Watch:
         """Return all records by their keys: at once, and then each time that some have changed."""
         while self.after is not None:
             try:
-                asked = RecordCalls.changes(self._store, self.after, wait=WAIT_SECONDS)
-                changes, self.after = yield from asked
+                request = RecordOperations.changes(self._store, self.after, wait=WAIT_SECONDS)
+                changes, self.after = yield from request
             except StoreError as error:
                 if error.reason != "COMPACTED":
                     raise
@@ -43,7 +43,7 @@ class Watch:
                     self._records[record.key] = record
             if changes:
                 return dict(self._records)
-        after = yield from RecordCalls.position(self._store, self._prefix)
-        found = yield from RecordCalls.records(self._store, self._prefix, limit=None)
+        after = yield from RecordOperations.position(self._store, self._prefix)
+        found = yield from RecordOperations.records(self._store, self._prefix, limit=None)
         self._records, self.after = {record.key: record for record in found}, after
         return dict(self._records)

@@ -17,13 +17,13 @@ from django.utils.module_loading import import_string
 
 from taskstore.client.store import Store
 from taskstore.errors import TaskNotFoundError
-from taskstore.protocol.queue_names import store_queue
-from taskstore.transport.settings import NAMES
+from taskstore.protocol.queue_names import to_queue_name
+from taskstore.transport.settings import SETTING_NAMES
 
 if TYPE_CHECKING:
     from taskstore.task import Task
 
-STORE_OPTIONS = NAMES | {"deadline"}
+STORE_OPTIONS = SETTING_NAMES | {"deadline"}
 TASK_OPTIONS = frozenset({"attempts_max", "lease"})
 PRIORITIES = 10
 """The store has priorities from 0, which comes first, to 9."""
@@ -64,7 +64,7 @@ class Backend(BaseTaskBackend):
     def enqueue(self, task: Any, args: Any, kwargs: Any) -> Any:
         """Create a task in the store. It is not read back, so that the right to create is enough."""
         self.validate_task(task)
-        payload = {**described(task), "args": normalize_json(args), "kwargs": normalize_json(kwargs)}
+        payload = {**describe_task(task), "args": normalize_json(args), "kwargs": normalize_json(kwargs)}
         options = {
             "attempts_max": 1,
             **{name: self.options[name] for name in TASK_OPTIONS & self.options.keys()},
@@ -73,7 +73,7 @@ class Backend(BaseTaskBackend):
             options["start"] = task.run_after
         enqueued = datetime.now(timezone.utc)
         created = self.store.create(
-            store_queue(task.queue_name), payload, priority=_priority(task.priority), **options
+            to_queue_name(task.queue_name), payload, priority=_priority(task.priority), **options
         )
         result = TaskResult(
             task=task,
@@ -103,20 +103,20 @@ class Backend(BaseTaskBackend):
         """Return a task of the store as Django sees it."""
         # A completed task has no payload any more, so the worker writes into the result what Django asks for.
         done = stored.result if stored.state == "COMPLETED" else None
-        about = done or stored.payload
-        if not isinstance(about, dict) or "task" not in about:
+        description = done or stored.payload
+        if not isinstance(description, dict) or "task" not in description:
             raise TaskResultDoesNotExist(stored.id)
         started = datetime.fromisoformat(done["started"]) if done else None
         result = TaskResult(
-            task=self._task(about),
+            task=self._task(description),
             id=stored.id,
             status=STATUSES.get(stored.state, TaskResultStatus.READY),
             enqueued_at=stored.created,
             started_at=started,
             finished_at=stored.finished,
             last_attempted_at=started or (stored.errors[-1].time if stored.errors else None),
-            args=about["args"],
-            kwargs=about["kwargs"],
+            args=description["args"],
+            kwargs=description["kwargs"],
             backend=self.alias,
             errors=[_error(error.message) for error in stored.errors],
             worker_ids=[(done or {}).get("worker", "")] * stored.attempts,
@@ -125,10 +125,10 @@ class Backend(BaseTaskBackend):
             object.__setattr__(result, "_return_value", done["value"])
         return result
 
-    def _task(self, about: dict[str, Any]) -> Any:
+    def _task(self, description: dict[str, Any]) -> Any:
         """Return a task as it was enqueued, or as it is declared if the settings no longer allow that."""
-        task = import_string(about["task"])
-        using = {**about.get("using", {}), "backend": self.alias}
+        task = import_string(description["task"])
+        using = {**description.get("using", {}), "backend": self.alias}
         if using.get("run_after"):
             using["run_after"] = datetime.fromisoformat(using["run_after"])
         with suppress(InvalidTask):
@@ -136,7 +136,7 @@ class Backend(BaseTaskBackend):
         return task
 
 
-def described(task: Any) -> dict[str, Any]:
+def describe_task(task: Any) -> dict[str, Any]:
     """Return the name of a task, and what `using` may have changed. The store has that only roughly."""
     run_after = task.run_after and task.run_after.isoformat()
     using = {"queue_name": task.queue_name, "priority": task.priority, "run_after": run_after}

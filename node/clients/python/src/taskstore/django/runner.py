@@ -16,7 +16,7 @@ from django.utils.json import normalize_json
 from taskstore.task import Failure, Release
 from taskstore.v1 import COMPLETE_RESULT_BYTES_MAX
 
-from .backend import described
+from .backend import describe_task
 
 if TYPE_CHECKING:
     from taskstore.task import Task
@@ -62,7 +62,7 @@ def run(backend: Backend, worker: str, stored: Task) -> dict[str, Any]:
         close_old_connections()
     object.__setattr__(result, "_return_value", value)
     _finish(backend, result, TaskResultStatus.SUCCESSFUL)
-    kept = {**described(result.task), "value": value, "started": started.isoformat(), "worker": worker}
+    kept = {**describe_task(result.task), "value": value, "started": started.isoformat(), "worker": worker}
     arguments = {"args": result.args, "kwargs": result.kwargs}
     # The value is worth more than the arguments if there is no room for both.
     fits = len(json.dumps({**kept, **arguments}).encode()) < COMPLETE_RESULT_BYTES_MAX

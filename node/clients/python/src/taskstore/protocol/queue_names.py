@@ -9,7 +9,7 @@ NAME_MAX = 63
 HASH_CHARACTERS = 10
 
 
-def store_queue(name: str) -> str:
+def to_queue_name(name: str) -> str:
     """Return the name of a queue in the store.
 
     Most names are the same. One with other characters, or a longer one, is shortened and gets a hash.

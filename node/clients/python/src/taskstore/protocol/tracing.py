@@ -13,10 +13,10 @@ try:
     from opentelemetry.trace import SpanKind
     from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 except ImportError:
-    HAS_TRACES = False
+    HAS_OPENTELEMETRY = False
 else:
-    HAS_TRACES = True
-    FIELDS = TraceContextTextMapPropagator()
+    HAS_OPENTELEMETRY = True
+    PROPAGATOR = TraceContextTextMapPropagator()
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -24,45 +24,45 @@ if TYPE_CHECKING:
     from taskstore.errors import StoreError
     from taskstore.task import Task
 
-NAMES = ("traceparent", "tracestate")
+TRACE_FIELDS = ("traceparent", "tracestate")
 
 
-def carried() -> dict[str, str]:
+def current_trace_fields() -> dict[str, str]:
     """Return the fields with which a new task belongs to the current trace, if there is one."""
     fields: dict[str, str] = {}
-    if HAS_TRACES:
-        FIELDS.inject(fields)
+    if HAS_OPENTELEMETRY:
+        PROPAGATOR.inject(fields)
     return fields
 
 
-def may_refuse_trace(error: StoreError) -> bool:
+def may_be_trace_rejection(error: StoreError) -> bool:
     """Tell whether the store may be below feature level 5, or of a version that does not know the fields."""
-    is_unknown = error.reason == "INVALID_FIELD" and any(name in error.detail for name in NAMES)
+    is_unknown = error.reason == "INVALID_FIELD" and any(name in error.detail for name in TRACE_FIELDS)
     return is_unknown or error.reason == "FEATURE_NOT_ACTIVE"
 
 
-def untraced(body: Any) -> Any:
+def without_trace(body: Any) -> Any:
     """Return the body of a request without traces. Payloads are Base64 in it, so they stay as they are."""
     if isinstance(body, dict):
-        return {name: untraced(value) for name, value in body.items() if name not in NAMES}
-    return [untraced(item) for item in body] if isinstance(body, list) else body
+        return {name: without_trace(value) for name, value in body.items() if name not in TRACE_FIELDS}
+    return [without_trace(item) for item in body] if isinstance(body, list) else body
 
 
 @contextmanager
-def attempt(task: Task) -> Iterator[None]:
+def attempt_span(task: Task) -> Iterator[None]:
     """Do the work of a task within its trace. An error that leaves it marks the span as failed."""
-    if not HAS_TRACES:
+    if not HAS_OPENTELEMETRY:
         yield
         return
     fields = {"traceparent": task.traceparent, "tracestate": task.tracestate}
-    context = FIELDS.extract(fields)
-    about = {
+    context = PROPAGATOR.extract(fields)
+    attributes = {
         "messaging.system": "taskstore",
         "messaging.operation.type": "process",
         "messaging.destination.name": task.queue,
         "messaging.message.id": task.id,
     }
     with trace.get_tracer("taskstore").start_as_current_span(
-        f"process {task.queue}", context=context, kind=SpanKind.CONSUMER, attributes=about
+        f"process {task.queue}", context=context, kind=SpanKind.CONSUMER, attributes=attributes
     ):
         yield

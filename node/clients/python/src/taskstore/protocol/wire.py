@@ -91,7 +91,7 @@ def to_options(fields: Mapping[str, Any]) -> dict[str, Any]:
     return options
 
 
-def end_of(wait: Seconds | None) -> float:
+def deadline_after(wait: Seconds | None) -> float:
     """Return the time of the monotonic clock at which a wait ends. One without a length never ends."""
     return float("inf") if wait is None else time.monotonic() + milliseconds(wait) / 1_000
 

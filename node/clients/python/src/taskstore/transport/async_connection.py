@@ -7,15 +7,15 @@ import time
 from typing import TYPE_CHECKING, cast
 from urllib.parse import urlsplit
 
-from .connection import DIAL_SECONDS, no_answer
-from .http1 import Reading, Received, reading, written
-from .pool import Idle
-from .retry import Answer, NoAnswer, Send, Silence
+from .connection import CONNECT_SECONDS, no_response
+from .http1 import ParsedResponse, Parser, encode_request, parse_response
+from .pool import IdlePool
+from .retry import Attempt, NoResponse, Response, TransportFailure
 
 if TYPE_CHECKING:
     from .settings import Settings
 
-NEXT_ADDRESS_SECONDS = 0.25
+HAPPY_EYEBALLS_SECONDS = 0.25
 """After this time without a connection, the next address of the member is tried, too."""
 
 
@@ -24,31 +24,31 @@ class AsyncConnection(asyncio.Protocol):
 
     idle_since = 0.0
     _transport: asyncio.Transport
-    _asked: tuple[Reading[Received], asyncio.Future[Received]] | None = None
+    _pending: tuple[Parser[ParsedResponse], asyncio.Future[ParsedResponse]] | None = None
     """The reader of the next answer, and the future that gets the answer."""
-    _heard = 0
+    _reads = 0
     """How many pieces have arrived."""
-    _next_look: asyncio.TimerHandle | None = None
+    _timer: asyncio.TimerHandle | None = None
 
     @classmethod
-    async def open(cls, send: Send, settings: Settings) -> AsyncConnection:
+    async def open(cls, attempt: Attempt, settings: Settings) -> AsyncConnection:
         """Connect to a member."""
-        url = urlsplit(send.member)
+        url = urlsplit(attempt.member)
         # Mounted certificates are replaced some day, so each connection reads them again.
-        trust = settings.trust() if url.scheme == "https" else None
+        ssl_context = settings.ssl_context() if url.scheme == "https" else None
         opening = asyncio.get_running_loop().create_connection(
             cls,
             url.hostname or "",
             url.port or 0,
-            ssl=trust,
-            server_hostname=(settings.server_name or url.hostname) if trust else None,
-            happy_eyeballs_delay=NEXT_ADDRESS_SECONDS,
+            ssl=ssl_context,
+            server_hostname=(settings.server_name or url.hostname) if ssl_context else None,
+            happy_eyeballs_delay=HAPPY_EYEBALLS_SECONDS,
         )
-        seconds = min(DIAL_SECONDS, send.timeout, send.end - time.monotonic())
+        seconds = min(CONNECT_SECONDS, attempt.timeout, attempt.end - time.monotonic())
         try:
             return (await asyncio.wait_for(opening, seconds))[1]
         except asyncio.TimeoutError:
-            raise TimeoutError(f"{send.member} has accepted no connection in time") from None
+            raise TimeoutError(f"{attempt.member} has accepted no connection in time") from None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Keep the transport."""
@@ -56,8 +56,8 @@ class AsyncConnection(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         """Read a piece of the answer. Bytes after its end belong to nobody, so they close the connection."""
-        self._heard += 1
-        if self._asked is None or self._asked[1].done():
+        self._reads += 1
+        if self._pending is None or self._pending[1].done():
             self._transport.abort()
         else:
             self._read(data)
@@ -69,48 +69,48 @@ class AsyncConnection(asyncio.Protocol):
         else:
             self._read(b"")
 
-    def _read(self, piece: bytes) -> None:
-        if self._asked is None or self._asked[1].done():
+    def _read(self, chunk: bytes) -> None:
+        if self._pending is None or self._pending[1].done():
             return
-        steps, received = self._asked
+        parser, received = self._pending
         try:
-            steps.send(piece)
+            parser.send(chunk)
         except StopIteration as end:
             received.set_result(end.value)
         except OSError as error:
             received.set_exception(error)
 
     def _fail(self, error: OSError) -> None:
-        if self._asked is not None and not self._asked[1].done():
-            self._asked[1].set_exception(error)
+        if self._pending is not None and not self._pending[1].done():
+            self._pending[1].set_exception(error)
 
-    async def ask(self, send: Send) -> Received:
+    async def request(self, attempt: Attempt) -> ParsedResponse:
         """Send a request, and wait for its answer."""
-        received: asyncio.Future[Received] = asyncio.get_running_loop().create_future()
-        steps = reading()
-        next(steps)
-        self._asked = steps, received
+        received: asyncio.Future[ParsedResponse] = asyncio.get_running_loop().create_future()
+        parser = parse_response()
+        next(parser)
+        self._pending = parser, received
         if self.is_open():
-            self._transport.write(written(send))
-            self._look(send, before=None)
+            self._transport.write(encode_request(attempt))
+            self._check_progress(attempt, before=None)
         else:
             self._read(b"")
         try:
             return await received
         finally:
-            self._asked = None
-            if self._next_look is not None:
-                self._next_look.cancel()
+            self._pending = None
+            if self._timer is not None:
+                self._timer.cancel()
 
-    def _look(self, send: Send, before: tuple[int, int] | None) -> None:
+    def _check_progress(self, attempt: Attempt, before: tuple[int, int] | None) -> None:
         """End the attempt if nothing has moved since the last look, or if its time is over."""
-        now = self._heard, self._transport.get_write_buffer_size()
-        left = send.end - time.monotonic()
+        now = self._reads, self._transport.get_write_buffer_size()
+        left = attempt.end - time.monotonic()
         if now == before or left <= 0:
             self._fail(TimeoutError("the member has not answered in time"))
         else:
             loop = asyncio.get_running_loop()
-            self._next_look = loop.call_later(min(send.timeout, left), self._look, send, now)
+            self._timer = loop.call_later(min(attempt.timeout, left), self._check_progress, attempt, now)
 
     def is_open(self) -> bool:
         """Tell whether the member has not closed the connection."""
@@ -127,25 +127,27 @@ class AsyncConnections:
     def __init__(self, loop: asyncio.AbstractEventLoop, settings: Settings) -> None:
         self.loop = loop
         self._settings = settings
-        self._idle: Idle[AsyncConnection] = Idle()
+        self._idle: IdlePool[AsyncConnection] = IdlePool()
 
-    async def send(self, send: Send) -> Answer | NoAnswer:
+    async def send(self, attempt: Attempt) -> Response | NoResponse:
         """Make an attempt, on an unused connection if there is one."""
         try:
-            connection = self._idle.take(send.member) or await AsyncConnection.open(send, self._settings)
+            connection = self._idle.take(attempt.member) or await AsyncConnection.open(
+                attempt, self._settings
+            )
         except OSError as error:
-            return no_answer(error, Silence.UNSENT)
-        is_last = True
+            return no_response(error, TransportFailure.NOT_SENT)
+        must_close = True
         try:
-            answer, is_last = await connection.ask(send)
+            response, must_close = await connection.request(attempt)
         except OSError as error:
-            return no_answer(error, Silence.LOST)
+            return no_response(error, TransportFailure.LOST)
         finally:
-            if is_last or "connection" in send.headers:
+            if must_close or "connection" in attempt.headers:
                 connection.close()
             else:
-                self._idle.keep(send.member, connection)
-        return answer
+                self._idle.keep(attempt.member, connection)
+        return response
 
     async def close(self) -> None:
         """Close all connections. Those in use are closed after their attempt."""

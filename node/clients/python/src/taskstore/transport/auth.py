@@ -8,19 +8,19 @@ from functools import lru_cache
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from taskstore.errors import error_of
+from taskstore.errors import error_for
 
-USUAL_FILE = "/var/run/secrets/taskstore/token"
+DEFAULT_PATH = "/var/run/secrets/taskstore/token"
 """Where the token is if nobody says so. The operator mounts it there beside a member."""
 
 
-def shown(file: str | None, url: str) -> dict[str, str]:
+def auth_header(file: str | None, url: str) -> dict[str, str]:
     """Return the header with the token that is in the file now, if there is one.
 
     Nothing is shown where others could read it on its way.
     """
-    name = file or USUAL_FILE
-    if not _is_private(url) or not os.access(name, os.R_OK):
+    name = file or DEFAULT_PATH
+    if not _is_secure(url) or not os.access(name, os.R_OK):
         return {}
     try:
         found = os.stat(name)  # noqa: PTH116  A `Path` takes five times as long, at each call.
@@ -28,7 +28,9 @@ def shown(file: str | None, url: str) -> dict[str, str]:
     except OSError:
         return {}
     if not token.isascii() or not token.isprintable():
-        raise error_of("TOKEN_INVALID", f"the token in {name} must be one line of printable ASCII characters")
+        raise error_for(
+            "TOKEN_INVALID", f"the token in {name} must be one line of printable ASCII characters"
+        )
     return {"authorization": f"Bearer {token}"} if token else {}
 
 
@@ -39,7 +41,7 @@ def _read(name: str, *_version: int) -> str:
 
 
 @lru_cache(maxsize=64)
-def _is_private(url: str) -> bool:
+def _is_secure(url: str) -> bool:
     parts = urlsplit(url)
     host = parts.hostname or ""
     if parts.scheme == "https" or host == "localhost":

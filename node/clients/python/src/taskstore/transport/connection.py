@@ -12,93 +12,93 @@ from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from .http1 import Received, reading, written
-from .pool import Idle
-from .retry import Answer, NoAnswer, Send, Silence
+from .http1 import ParsedResponse, encode_request, parse_response
+from .pool import IdlePool
+from .retry import Attempt, NoResponse, Response, TransportFailure
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from .settings import Settings
 
-DIAL_SECONDS = 2.0
+CONNECT_SECONDS = 2.0
 """How long each address of a member may take to accept a connection."""
-PIECE_BYTES = 64 << 10
+READ_BYTES = 64 << 10
 
 
 class Connection:
     """One connection, for one attempt at a time."""
 
-    def __init__(self, opened: socket.socket) -> None:
-        self._socket = opened
+    def __init__(self, sock: socket.socket) -> None:
+        self._socket = sock
         self._seconds = 0.0
-        self._arrived = _looks(opened)
-        self.close = opened.close
+        self._is_readable = _readable_check(sock)
+        self.close = sock.close
         self.idle_since = 0.0
 
     @classmethod
-    def open(cls, send: Send, settings: Settings) -> Connection:
+    def open(cls, attempt: Attempt, settings: Settings) -> Connection:
         """Connect to the first address of a member that answers."""
-        url = urlsplit(send.member)
+        url = urlsplit(attempt.member)
         host, port = url.hostname or "", url.port or 0
         failure = OSError(f"the name {host} has no address")
-        for address in _addresses(host, port, send.end - time.monotonic()):
+        for address in _resolve(host, port, attempt.end - time.monotonic()):
             try:
-                opened = socket.create_connection((address, port), min(DIAL_SECONDS, _left(send)))
+                sock = socket.create_connection((address, port), min(CONNECT_SECONDS, _step_timeout(attempt)))
             except OSError as error:
                 failure = error
                 continue
             try:
-                opened.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 if url.scheme == "https":
-                    opened.settimeout(min(DIAL_SECONDS, _left(send)))
+                    sock.settimeout(min(CONNECT_SECONDS, _step_timeout(attempt)))
                     # Mounted certificates are replaced some day, so each connection reads them again.
                     name = settings.server_name or host
-                    opened = settings.trust().wrap_socket(opened, server_hostname=name)
+                    sock = settings.ssl_context().wrap_socket(sock, server_hostname=name)
             except BaseException:
-                opened.close()
+                sock.close()
                 raise
-            return cls(opened)
+            return cls(sock)
         raise failure
 
     def is_open(self) -> bool:
         """Tell whether the member has not closed the connection. Nothing else arrives on an unused one."""
-        return not self._arrived()
+        return not self._is_readable()
 
-    def _limit(self, send: Send) -> None:
+    def _set_timeout(self, attempt: Attempt) -> None:
         """Give the next step its time."""
-        seconds = _left(send)
+        seconds = _step_timeout(attempt)
         if seconds != self._seconds:
             self._seconds = seconds
             self._socket.settimeout(seconds)
 
-    def ask(self, send: Send) -> Received:
+    def request(self, attempt: Attempt) -> ParsedResponse:
         """Send a request, and wait for its answer."""
-        unsent = memoryview(written(send))
+        unsent = memoryview(encode_request(attempt))
         try:
             while unsent:
-                self._limit(send)
+                self._set_timeout(attempt)
                 unsent = unsent[self._socket.send(unsent) :]
         except TimeoutError:
             raise
         except OSError:
             pass  # A member that refuses a request may answer before it has read all of it.
-        steps = reading()
-        next(steps)
+        parser = parse_response()
+        next(parser)
         while True:
-            self._limit(send)
+            self._set_timeout(attempt)
             try:
-                steps.send(self._socket.recv(PIECE_BYTES))
+                parser.send(self._socket.recv(READ_BYTES))
             except StopIteration as end:
                 return end.value  # type: ignore[no-any-return]
 
 
-def _looks(opened: socket.socket) -> Callable[[], object]:
+def _readable_check(sock: socket.socket) -> Callable[[], object]:
     """Return a function that tells whether something has arrived."""
     if not hasattr(select, "poll"):  # Elsewhere than on Windows, `select` takes only small numbers of files.
-        return lambda: select.select([opened], [], [], 0)[0]
+        return lambda: select.select([sock], [], [], 0)[0]
     poll = select.poll()
-    poll.register(opened, select.POLLIN)
+    poll.register(sock, select.POLLIN)
     return lambda: poll.poll(0)
 
 
@@ -107,46 +107,46 @@ class Connections:
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
-        self._idle: Idle[Connection] = Idle()
+        self._idle: IdlePool[Connection] = IdlePool()
         self.close = self._idle.close
 
-    def send(self, send: Send) -> Answer | NoAnswer:
+    def send(self, attempt: Attempt) -> Response | NoResponse:
         """Make an attempt, on an unused connection if there is one."""
         try:
-            connection = self._idle.take(send.member) or Connection.open(send, self._settings)
+            connection = self._idle.take(attempt.member) or Connection.open(attempt, self._settings)
         except OSError as error:
-            return no_answer(error, Silence.UNSENT)
-        is_last = True
+            return no_response(error, TransportFailure.NOT_SENT)
+        must_close = True
         try:
-            answer, is_last = connection.ask(send)
+            response, must_close = connection.request(attempt)
         except OSError as error:
-            return no_answer(error, Silence.LOST)
+            return no_response(error, TransportFailure.LOST)
         finally:
-            if is_last or "connection" in send.headers:
+            if must_close or "connection" in attempt.headers:
                 connection.close()
             else:
-                self._idle.keep(send.member, connection)
-        return answer
+                self._idle.keep(attempt.member, connection)
+        return response
 
 
-def no_answer(error: OSError, why: Silence) -> NoAnswer:
+def no_response(error: OSError, kind: TransportFailure) -> NoResponse:
     """Return what a failed attempt means."""
     if isinstance(error, ssl.SSLError) and not isinstance(
         error, ssl.SSLEOFError | ssl.SSLZeroReturnError | ssl.SSLSyscallError
     ):
-        return NoAnswer(Silence.REFUSED, f"TLS failed: {error}")
-    return NoAnswer(why, str(error) or type(error).__name__)
+        return NoResponse(TransportFailure.TLS, f"TLS failed: {error}")
+    return NoResponse(kind, str(error) or type(error).__name__)
 
 
-def _left(send: Send) -> float:
+def _step_timeout(attempt: Attempt) -> float:
     """Return how long the next step of an attempt may take."""
-    left = send.end - time.monotonic()
+    left = attempt.end - time.monotonic()
     if left <= 0:
         raise TimeoutError("the time for the attempt is over")
-    return min(send.timeout, left)
+    return min(attempt.timeout, left)
 
 
-def _addresses(host: str, port: int, seconds: float) -> list[str]:
+def _resolve(host: str, port: int, seconds: float) -> list[str]:
     """Return the addresses of a host.
 
     The system's look-up of a name knows no time limit, so a thread of its own waits for it.
@@ -154,20 +154,20 @@ def _addresses(host: str, port: int, seconds: float) -> list[str]:
     with suppress(socket.gaierror):
         socket.getaddrinfo(host, port, flags=socket.AI_NUMERICHOST)
         return [host]
-    answers: SimpleQueue[list[str] | OSError] = SimpleQueue()
+    results: SimpleQueue[list[str] | OSError] = SimpleQueue()
 
     def look_up() -> None:
         try:
             found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
-            answers.put([str(address[0]) for *_, address in found])
+            results.put([str(address[0]) for *_, address in found])
         except OSError as error:
-            answers.put(error)
+            results.put(error)
 
     threading.Thread(target=look_up, daemon=True).start()
     try:
-        answer = answers.get(timeout=max(seconds, 0))
+        response = results.get(timeout=max(seconds, 0))
     except Empty:
         raise TimeoutError(f"no name server has answered where {host} is") from None
-    if isinstance(answer, OSError):
-        raise answer
-    return answer
+    if isinstance(response, OSError):
+        raise response
+    return response

@@ -28,11 +28,11 @@ class Closable(Protocol):
 C = TypeVar("C", bound=Closable)
 
 
-class Idle(Generic[C]):
+class IdlePool(Generic[C]):
     """The unused connections of a client, by member. The one that was used last is used next."""
 
     def __init__(self) -> None:
-        self._waiting: defaultdict[str, deque[C]] = defaultdict(deque)
+        self._connections: defaultdict[str, deque[C]] = defaultdict(deque)
         self._lock = threading.Lock()
         self._is_closed = False
 
@@ -40,10 +40,10 @@ class Idle(Generic[C]):
         """Return a connection, if there is one that is open."""
         while True:
             with self._lock:
-                waiting = self._waiting[member]
-                if not waiting:
+                idle = self._connections[member]
+                if not idle:
                     return None
-                connection = waiting.pop()
+                connection = idle.pop()
             if time.monotonic() - connection.idle_since < IDLE_SECONDS and connection.is_open():
                 return connection
             connection.close()
@@ -52,17 +52,17 @@ class Idle(Generic[C]):
         """Keep a connection, and close those that nobody has used for long."""
         connection.idle_since = now = time.monotonic()
         with self._lock:
-            waiting = self._waiting[member]
-            waiting.append(connection)
-            while waiting and (
-                self._is_closed or len(waiting) > IDLE_MAX or now - waiting[0].idle_since > IDLE_SECONDS
+            idle = self._connections[member]
+            idle.append(connection)
+            while idle and (
+                self._is_closed or len(idle) > IDLE_MAX or now - idle[0].idle_since > IDLE_SECONDS
             ):
-                waiting.popleft().close()
+                idle.popleft().close()
 
     def close(self) -> None:
         """Close all, and from now on each that comes back."""
         with self._lock:
             self._is_closed = True
-            for waiting in self._waiting.values():
-                while waiting:
-                    waiting.pop().close()
+            for idle in self._connections.values():
+                while idle:
+                    idle.pop().close()

@@ -20,22 +20,22 @@ from enum import Enum, auto
 from typing import Any, NamedTuple, TypeAlias, TypeVar
 from urllib.parse import urlencode
 
-from taskstore.errors import OutcomeUnknownError, StoreError, error_of
+from taskstore.errors import OutcomeUnknownError, StoreError, error_for
 
-from .auth import shown
+from .auth import auth_header
 
 T = TypeVar("T")
 log = logging.getLogger("taskstore")
 to_json = json.JSONEncoder(ensure_ascii=False, allow_nan=False).encode
 
-INCARNATION = "taskstore-incarnation"
+INCARNATION_HEADER = "taskstore-incarnation"
 ATTEMPT_SECONDS = 5.0
 """After this time without an answer, the next member is asked, and before half of the deadline is over."""
 REQUEST_BYTES_MAX = 8 << 20
 """The store closes the connection on which more comes, without an answer."""
-BACK_OFF_MIN = 0.02
-BACK_OFF_MAX = 0.5
-SILENT_SECONDS = 1.0
+BACKOFF_SECONDS_MIN = 0.02
+BACKOFF_SECONDS_MAX = 0.5
+WARN_AFTER_SECONDS = 1.0
 """After this time without success, a warning says what is wrong."""
 
 
@@ -51,9 +51,9 @@ class Request(NamedTuple):
     query: Mapping[str, object] | None = None
     wait: float = 0.0
     seconds: float = float("inf")
-    changes: bool = True
+    mutates: bool = True
 
-    def written(self, wait: float) -> tuple[str, bytes | None]:
+    def encode(self, wait: float) -> tuple[str, bytes | None]:
         """Return path and body. A repeat asks only for the wait that is left."""
         wait_ms = {"wait_ms": round(wait * 1_000)} if self.wait else {}
         if self.body is None:
@@ -67,7 +67,7 @@ class Request(NamedTuple):
             raise ValueError(message) from None
 
 
-class Send(NamedTuple):
+class Attempt(NamedTuple):
     """One attempt, at one member."""
 
     method: str
@@ -87,7 +87,7 @@ class Send(NamedTuple):
         return self.member + self.path
 
 
-class Answer(NamedTuple):
+class Response(NamedTuple):
     """The answer of a member."""
 
     status: int
@@ -95,101 +95,103 @@ class Answer(NamedTuple):
     content: bytes
 
 
-class Silence(Enum):
+class TransportFailure(Enum):
     """The reason for a missing answer."""
 
-    UNSENT = auto()
+    NOT_SENT = auto()
     """No connection was opened. Nothing was done."""
-    REFUSED = auto()
+    TLS = auto()
     """TLS failed, as it would again. Nothing was done."""
     LOST = auto()
     """The connection was lost, or the member took too long."""
 
 
 @dataclass(frozen=True)
-class NoAnswer:
+class NoResponse:
     """An attempt without an answer."""
 
-    why: Silence
+    kind: TransportFailure
     text: str
 
 
-Flow: TypeAlias = Generator[Send | float, Answer | NoAnswer | None, T]
+Flow: TypeAlias = Generator[Attempt | float, Response | NoResponse | None, T]
 """Yields attempts, and pauses in seconds. Returns the result."""
 
 
-class Verdict(Enum):
+class RetryDecision(Enum):
     """The next step after a failed attempt."""
 
     FINAL = auto()
     RETRY = auto()
-    RETRY_ELSEWHERE = auto()
+    FAIL_OVER = auto()
 
 
 @dataclass(frozen=True)
-class Trouble:
+class RequestFailure:
     """A failed attempt."""
 
     error: StoreError
-    verdict: Verdict
-    is_in_doubt: bool = False
+    decision: RetryDecision
+    may_have_applied: bool = False
     """The attempt may have taken effect."""
     retry_after: float = 0.0
 
     @classmethod
-    def of(cls, url: str, reply: Answer | NoAnswer | None) -> Trouble:
+    def classify(cls, url: str, received: Response | NoResponse | None) -> RequestFailure:
         """Judge what came back from a member."""
-        if not isinstance(reply, Answer):
-            silence = reply or NoAnswer(Silence.LOST, "no answer")
-            error = error_of("UNREACHABLE", f"{url}: {silence.text}")
-            verdict = Verdict.FINAL if silence.why is Silence.REFUSED else Verdict.RETRY_ELSEWHERE
-            return cls(error, verdict, is_in_doubt=silence.why is Silence.LOST)
-        reason, detail, facts = _problem(reply)
-        seconds = reply.headers.get("retry-after", "")
+        if not isinstance(received, Response):
+            no_response = received or NoResponse(TransportFailure.LOST, "no answer")
+            error = error_for("UNREACHABLE", f"{url}: {no_response.text}")
+            decision = (
+                RetryDecision.FINAL if no_response.kind is TransportFailure.TLS else RetryDecision.FAIL_OVER
+            )
+            return cls(error, decision, may_have_applied=no_response.kind is TransportFailure.LOST)
+        reason, detail, facts = _parse_problem(received)
+        seconds = received.headers.get("retry-after", "")
         retry_after = float(seconds) if seconds.isdecimal() else 0.0
         if not reason:
             # A proxy answered in place of a member.
-            error = error_of("UNREACHABLE", f"{url} answered {reply.status}: {detail}")
-            verdict = Verdict.RETRY_ELSEWHERE if reply.status >= 500 else Verdict.FINAL  # noqa: PLR2004
-            return cls(error, verdict, is_in_doubt=verdict is Verdict.RETRY_ELSEWHERE)
-        verdict = Verdict.FINAL
+            error = error_for("UNREACHABLE", f"{url} answered {received.status}: {detail}")
+            decision = RetryDecision.FAIL_OVER if received.status >= 500 else RetryDecision.FINAL  # noqa: PLR2004
+            return cls(error, decision, may_have_applied=decision is RetryDecision.FAIL_OVER)
+        decision = RetryDecision.FINAL
         if reason in {"NO_LEADER", "NOT_READY", "WRONG_INCARNATION"}:
-            verdict = Verdict.RETRY_ELSEWHERE
+            decision = RetryDecision.FAIL_OVER
         elif reason == "OUTCOME_UNKNOWN" or (reason == "QUOTA" and retry_after):
-            verdict = Verdict.RETRY
-        return cls(error_of(reason, detail, facts), verdict, reason == "OUTCOME_UNKNOWN", retry_after)
+            decision = RetryDecision.RETRY
+        return cls(error_for(reason, detail, facts), decision, reason == "OUTCOME_UNKNOWN", retry_after)
 
 
-def _problem(answer: Answer) -> tuple[str, str, dict[str, object]]:
+def _parse_problem(response: Response) -> tuple[str, str, dict[str, object]]:
     try:
-        body = json.loads(answer.content)
+        body = json.loads(response.content)
         standard = ("type", "title", "status", "detail", "reason")
         facts = {name: value for name, value in body.items() if name not in standard}
         return body["reason"], body["detail"], facts
     except (ValueError, KeyError, TypeError, AttributeError):
-        return "", answer.content[:200].decode(errors="replace"), {}
+        return "", response.content[:200].decode(errors="replace"), {}
 
 
-class Pauses:
+class Backoff:
     """The pauses of one request before each retry."""
 
     def __init__(self, members: int) -> None:
         # Several members may be behind one address, so one retry comes at once even then.
         self.members = self.left = max(members - 1, 1)
-        self.back_off = BACK_OFF_MIN
+        self.delay = BACKOFF_SECONDS_MIN
 
-    def after(self, trouble: Trouble) -> float:
+    def after(self, failure: RequestFailure) -> float:
         """Return the next pause. A member that was not asked yet may be ready, so it is asked at once."""
-        if trouble.verdict is Verdict.RETRY_ELSEWHERE and self.left > 0:
+        if failure.decision is RetryDecision.FAIL_OVER and self.left > 0:
             self.left -= 1
             return 0.0
         self.left = self.members
-        jittered = self.back_off * random.uniform(0.5, 1.5)  # noqa: S311
-        self.back_off = min(self.back_off * 2, BACK_OFF_MAX)
-        return max(min(trouble.retry_after, BACK_OFF_MAX), jittered)
+        jittered = self.delay * random.uniform(0.5, 1.5)  # noqa: S311
+        self.delay = min(self.delay * 2, BACKOFF_SECONDS_MAX)
+        return max(min(failure.retry_after, BACKOFF_SECONDS_MAX), jittered)
 
 
-class Members:
+class Retrier:
     """The members behind the addresses of a store, and what is known about them."""
 
     def __init__(self, urls: tuple[str, ...], seconds: float, token_file: str | None = None) -> None:
@@ -206,45 +208,45 @@ class Members:
         start = time.monotonic()
         seconds = min(self._seconds, request.seconds)
         deadline = start + seconds + request.wait
-        patience = min(ATTEMPT_SECONDS, seconds / 2)
-        pauses = Pauses(len(self._urls))
-        is_in_doubt = is_turned_away = is_told = is_expired = False
+        attempt_seconds = min(ATTEMPT_SECONDS, seconds / 2)
+        backoff = Backoff(len(self._urls))
+        may_have_applied = reconnect = has_warned = token_reloaded = False
         while True:
             member = self._current
             now = time.monotonic()
             wait = max(start + request.wait - now, 0.0)
-            timeout = min(max(deadline - now, 0.001), patience + wait)
+            timeout = min(max(deadline - now, 0.001), attempt_seconds + wait)
             url = self._urls[member]
-            path, content = request.written(wait)
+            path, content = request.encode(wait)
             if content and len(content) > REQUEST_BYTES_MAX:
                 detail = f"a request must have at most {REQUEST_BYTES_MAX} bytes, and has {len(content)}"
-                raise error_of("TOO_LARGE", detail)
-            headers = {**self._headers(is_turned_away), **shown(self._token_file, url)}
-            reply = yield Send(request.method, url, path, content, headers, timeout, deadline)
-            if isinstance(reply, Answer):
-                self._incarnation = max(self._incarnation, int(reply.headers.get(INCARNATION, "0")))
-                if reply.status < 300:  # noqa: PLR2004
-                    return json.loads(reply.content)
-            trouble = Trouble.of(url, reply)
-            if trouble.error.reason == "TOKEN_EXPIRED" and not is_expired:
+                raise error_for("TOO_LARGE", detail)
+            headers = {**self._headers(reconnect), **auth_header(self._token_file, url)}
+            received = yield Attempt(request.method, url, path, content, headers, timeout, deadline)
+            if isinstance(received, Response):
+                self._incarnation = max(self._incarnation, int(received.headers.get(INCARNATION_HEADER, "0")))
+                if received.status < 300:  # noqa: PLR2004
+                    return json.loads(received.content)
+            failure = RequestFailure.classify(url, received)
+            if failure.error.reason == "TOKEN_EXPIRED" and not token_reloaded:
                 # The file may have a new token by now.
-                is_expired = True
+                token_reloaded = True
                 continue
-            is_in_doubt |= request.changes and trouble.is_in_doubt
-            is_turned_away = trouble.error.reason in {"NO_LEADER", "NOT_READY"}
+            may_have_applied |= request.mutates and failure.may_have_applied
+            reconnect = failure.error.reason in {"NO_LEADER", "NOT_READY"}
             # Another request may have gone on to the next member already.
-            if trouble.verdict is Verdict.RETRY_ELSEWHERE and self._current == member:
+            if failure.decision is RetryDecision.FAIL_OVER and self._current == member:
                 self._current = (member + 1) % len(self._urls)
-            pause = pauses.after(trouble)
+            pause = backoff.after(failure)
             now = time.monotonic()
-            if trouble.verdict is Verdict.FINAL or now + pause >= deadline:
-                raise _after_doubt(trouble) if is_in_doubt else trouble.error
-            if now - start > SILENT_SECONDS and not is_told:
-                log.warning("%s; trying again for %.0f s", trouble.error, deadline - now)
-                is_told = True
+            if failure.decision is RetryDecision.FINAL or now + pause >= deadline:
+                raise _unknown_outcome(failure) if may_have_applied else failure.error
+            if now - start > WARN_AFTER_SECONDS and not has_warned:
+                log.warning("%s; trying again for %.0f s", failure.error, deadline - now)
+                has_warned = True
             yield pause
 
-    def _headers(self, is_turned_away: bool) -> dict[str, str]:  # noqa: FBT001
+    def _headers(self, reconnect: bool) -> dict[str, str]:  # noqa: FBT001
         """Return what goes with a request.
 
         With the latest known incarnation, a member of an earlier one refuses the request instead of serving
@@ -253,16 +255,16 @@ class Members:
         """
         headers = {"content-type": "application/json"}
         if self._incarnation:
-            headers[INCARNATION] = str(self._incarnation)
-        if is_turned_away:
+            headers[INCARNATION_HEADER] = str(self._incarnation)
+        if reconnect:
             headers["connection"] = "close"
         return headers
 
 
-def _after_doubt(trouble: Trouble) -> StoreError:
+def _unknown_outcome(failure: RequestFailure) -> StoreError:
     """Return what to report when an earlier attempt may have taken effect."""
-    error = trouble.error
-    if trouble.verdict is Verdict.FINAL and error.reason not in {"DISK_HIGH_WATER", "UNREACHABLE"}:
+    error = failure.error
+    if failure.decision is RetryDecision.FINAL and error.reason not in {"DISK_HIGH_WATER", "UNREACHABLE"}:
         return error
     text = f"an earlier attempt may have taken effect; the last one: {error.detail}"
     return OutcomeUnknownError("OUTCOME_UNKNOWN", text, error.facts)

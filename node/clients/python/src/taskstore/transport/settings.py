@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-PORT = 7400
+DEFAULT_PORT = 7400
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -57,18 +57,18 @@ class Settings:
         if parts.scheme == "http" and self.ca_file:
             raise ValueError(f"the endpoint {endpoint!r} does not use TLS, but a CA file is given")
         host = f"[{parts.hostname}]" if ":" in parts.hostname else parts.hostname
-        return f"{parts.scheme}://{host}:{parts.port or PORT}"
+        return f"{parts.scheme}://{host}:{parts.port or DEFAULT_PORT}"
 
     def check(self) -> None:
         """Raise an error for settings that can never work, before the first request."""
         if bool(self.certificate_file) != bool(self.key_file):
             raise ValueError("a certificate file and its key file must be given together")
         if any(url.startswith("https:") for url in self.urls):
-            self.trust()
+            self.ssl_context()
         elif self.certificate_file:
             raise ValueError("a certificate file needs a CA file: without it there is no TLS")
 
-    def trust(self) -> ssl.SSLContext:
+    def ssl_context(self) -> ssl.SSLContext:
         """Return the TLS settings for one connection, from the files as they are now."""
         for name in filter(None, (self.ca_file, self.certificate_file, self.key_file)):
             if not Path(name).is_file():
@@ -82,5 +82,5 @@ class Settings:
         return context
 
 
-NAMES = frozenset(field.name for field in fields(Settings))
+SETTING_NAMES = frozenset(field.name for field in fields(Settings))
 """The names of the settings, which Celery and Django take, too."""

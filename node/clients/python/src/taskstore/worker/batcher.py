@@ -13,14 +13,14 @@ if TYPE_CHECKING:
 I = TypeVar("I")  # noqa: E741
 R = TypeVar("R")
 
-GATHER_SECONDS = 0.005
+LINGER_SECONDS = 0.005
 """Pause after a batch, so that more items go into the next. Many small requests cost much time."""
-TEMPORARY = frozenset(
+TRANSIENT_REASONS = frozenset(
     {"NO_LEADER", "NOT_READY", "OUTCOME_UNKNOWN", "QUOTA", "UNREACHABLE", "WRONG_INCARNATION"}
 )
 
 
-class Outbox(Generic[I, R]):
+class Batcher(Generic[I, R]):
     """Sends items in batches: what comes while one is on its way goes into the next."""
 
     def __init__(self, send: Callable[[list[I]], Awaitable[Sequence[R]]]) -> None:
@@ -30,17 +30,17 @@ class Outbox(Generic[I, R]):
 
     async def add(self, item: I) -> R:
         """Send an item. Return its own result, or raise its own error."""
-        answer: asyncio.Future[R] = asyncio.get_running_loop().create_future()
-        self.put(item, answer)
-        return await answer
+        waiter: asyncio.Future[R] = asyncio.get_running_loop().create_future()
+        self.put(item, waiter)
+        return await waiter
 
-    def put(self, item: I, answer: asyncio.Future[R] | Callable[[I], object]) -> None:
+    def put(self, item: I, waiter: asyncio.Future[R] | Callable[[I], object]) -> None:
         """Send an item. A future gets its result or error; a function gets the item after an error."""
-        self._waiting.append((item, answer))
+        self._waiting.append((item, waiter))
         if self._sending is None:
             self._sending = asyncio.create_task(self._send_all())
 
-    async def sent(self) -> None:
+    async def flush(self) -> None:
         """Wait until all items are sent."""
         while self._sending is not None:
             await asyncio.wait({self._sending})
@@ -49,17 +49,17 @@ class Outbox(Generic[I, R]):
         while self._waiting:
             batch, self._waiting = self._waiting, []
             results = await self._results([item for item, _ in batch])
-            for (item, answer), result in zip(batch, results, strict=True):
-                if not isinstance(answer, asyncio.Future):
+            for (item, waiter), result in zip(batch, results, strict=True):
+                if not isinstance(waiter, asyncio.Future):
                     if isinstance(result, StoreError):
-                        answer(item)
-                elif answer.cancelled():
+                        waiter(item)
+                elif waiter.cancelled():
                     continue
                 elif isinstance(result, StoreError):
-                    answer.set_exception(result)
+                    waiter.set_exception(result)
                 else:
-                    answer.set_result(result)
-            await asyncio.sleep(GATHER_SECONDS)
+                    waiter.set_result(result)
+            await asyncio.sleep(LINGER_SECONDS)
         self._sending = None
 
     async def _results(self, items: list[I]) -> Sequence[R | StoreError]:
@@ -68,7 +68,7 @@ class Outbox(Generic[I, R]):
         except BatchError as error:
             return error.results
         except StoreError as error:
-            if len(items) == 1 or error.reason in TEMPORARY:
+            if len(items) == 1 or error.reason in TRANSIENT_REASONS:
                 return [error] * len(items)
             # The store refuses a whole batch for a single malformed item, such as a result that is too large.
             return [result for item in items for result in await self._results([item])]

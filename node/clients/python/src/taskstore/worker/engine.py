@@ -26,9 +26,9 @@ from taskstore.protocol.wire import new_id
 from taskstore.task import Complete, Outcome, Release, Task
 from taskstore.v1 import CLAIM_TASKS_MAX
 
-from .batcher import TEMPORARY, Outbox
-from .prefetch import WAIT_SECONDS, Reserve
-from .settler import LOST, REST_SECONDS, Settles
+from .batcher import TRANSIENT_REASONS, Batcher
+from .prefetch import WAIT_SECONDS, PrefetchBuffer
+from .settler import LEASE_LOST_ERRORS, RETRY_SECONDS, Settler
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Mapping
@@ -36,8 +36,8 @@ if TYPE_CHECKING:
 
     from taskstore.client.store import AsyncStore
 
-    from .executors import Run
-    from .weights import Turns
+    from .executors import Execution
+    from .weights import QueueWeights
 
 log = logging.getLogger("taskstore")
 
@@ -45,9 +45,9 @@ LAST_CLAIM_SECONDS = 0.25
 """How long a stop waits for the answer of a claim. An answer with tasks comes sooner."""
 CLEANUP_SECONDS = 2.0
 """How long cancelled handlers may still end by themselves when the worker stops."""
-LOOK_SECONDS = 0.25
+POLL_SECONDS = 0.25
 """How often the worker looks for claimed tasks that wait for too long, and for handlers that go on."""
-SHORT_LEASE_SECONDS = 12 * LOOK_SECONDS
+SHORT_LEASE_SECONDS = 12 * POLL_SECONDS
 """A lease that is shorter is looked after at once."""
 
 
@@ -64,16 +64,16 @@ class Options:
     """Tasks for which a thread may wait, so that it goes on with the next one at once."""
 
 
-class Work(NamedTuple):
+class ActiveTask(NamedTuple):
     """A task with its handler."""
 
     task: Task
-    run: Run
+    run: Execution
     progress: str
     """The progress of the task when the handler began."""
     sent: float
     """When the claim was sent, on the monotonic clock."""
-    begun: float
+    started: float
 
 
 class Engine:
@@ -82,55 +82,55 @@ class Engine:
     def __init__(
         self,
         store: AsyncStore,
-        runs: Mapping[str, Callable[[Task], Run]],
-        turns: Turns,
+        runs: Mapping[str, Callable[[Task], Execution]],
+        weights: QueueWeights,
         options: Options,
         stop: Future[None],
     ) -> None:
         self._store = store
         self._runs = runs
-        self._turns = turns
+        self._weights = weights
         self._options = options
         self._stop = stop
-        self._settles = Settles(store)
-        self._extends = Outbox(self._extend)
-        self._short: dict[Future[Outcome], Work] = {}
+        self._settler = Settler(store)
+        self._extends = Batcher(self._extend)
+        self._unsupervised: dict[Future[Outcome], ActiveTask] = {}
         """Handlers that have begun a moment ago. Most end before anything has to be done for their lease."""
         self._ended: deque[Future[Outcome]] = deque()
-        self._is_told = False
-        self._working: set[asyncio.Task[None]] = set()
+        self._wakeup_pending = False
+        self._background: set[asyncio.Task[None]] = set()
         self._running = 0
         """Places that are taken, because a handler has not ended."""
-        self._reserve: Reserve[tuple[Task, float]] = Reserve()
+        self._buffer: PrefetchBuffer[tuple[Task, float]] = PrefetchBuffer()
         """Each task with the time at which its claim was sent, on the monotonic clock."""
-        self._has_room = asyncio.Event()
+        self._has_capacity = asyncio.Event()
 
     async def run(self) -> None:
         """Work until the stop, and then until the running tasks are finished or released."""
         self._loop = loop = asyncio.get_running_loop()
-        self._time_is_up: asyncio.Future[None] = loop.create_future()
-        self._broken: asyncio.Future[None] = loop.create_future()
+        self._grace_expired: asyncio.Future[None] = loop.create_future()
+        self._fatal_error: asyncio.Future[None] = loop.create_future()
         claiming = asyncio.create_task(self._claim())
-        returning = asyncio.create_task(self._return_late())
+        maintenance = asyncio.create_task(self._maintain())
         log.info("%s does the tasks of %s", self._options.name, ", ".join(self._runs))
-        ends = {asyncio.wrap_future(self._stop), claiming, self._broken}
+        ends = {asyncio.wrap_future(self._stop), claiming, self._fatal_error}
         ended, _ = await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
         await asyncio.wait({claiming}, timeout=LAST_CLAIM_SECONDS)
         claiming.cancel()
-        returning.cancel()
-        await asyncio.wait({claiming, returning})
-        self._give_back(float("inf"))
-        self._look_after_all(float("inf"))
-        self._keep(self._settles.sent())
+        maintenance.cancel()
+        await asyncio.wait({claiming, maintenance})
+        self._release_overdue(float("inf"))
+        self._supervise_all(float("inf"))
+        self._spawn(self._settler.flush())
         if self._running:
             log.info("stopping; %d tasks may take %.0f s more", self._running, self._options.grace)
         last = time.monotonic() + self._options.grace
-        while self._working and (left := last - time.monotonic()) > 0:
-            await asyncio.wait(self._working, timeout=left)
-        self._time_is_up.set_result(None)
-        self._settles.is_patient = False
-        while self._working:
-            await asyncio.wait(self._working)
+        while self._background and (left := last - time.monotonic()) > 0:
+            await asyncio.wait(self._background, timeout=left)
+        self._grace_expired.set_result(None)
+        self._settler.retry_transient = False
+        while self._background:
+            await asyncio.wait(self._background)
         await self._store.close()
         for end in ended:
             end.result()
@@ -141,108 +141,106 @@ class Engine:
         """Claim as many tasks as there are free places, again and again."""
         claim_id = new_id()
         while not self._stop.done():
-            room = min(self._room(), CLAIM_TASKS_MAX)
-            if not room:
-                self._has_room.clear()
-                await self._has_room.wait()
+            capacity = min(self._capacity(), CLAIM_TASKS_MAX)
+            if not capacity:
+                self._has_capacity.clear()
+                await self._has_capacity.wait()
                 continue
             sent = time.monotonic()
             try:
                 tasks = await self._store.claim(
-                    self._turns.order(),
+                    self._weights.order(),
                     claim_id=claim_id,
-                    tasks_max=room,
+                    tasks_max=capacity,
                     wait=self._options.wait,
                     lease=self._options.lease,
                     worker=self._options.name,
                 )
             except StoreError as error:
-                if error.reason not in TEMPORARY:
+                if error.reason not in TRANSIENT_REASONS:
                     raise
                 # The next claim has the same id, so it gets what an unanswered one may have got.
                 log.warning("no tasks could be claimed: %s", error)
-                await asyncio.sleep(REST_SECONDS)
+                await asyncio.sleep(RETRY_SECONDS)
                 continue
             claim_id = new_id()
-            self._turns.took(task.queue for task in tasks)
+            self._weights.record(task.queue for task in tasks)
             lease = min((task.lease for task in tasks), default=0)
-            self._reserve.add([(task, sent) for task in tasks], room, sent, lease)
-            self._start()
+            self._buffer.add([(task, sent) for task in tasks], capacity, sent, lease)
+            self._fill_slots()
             if not tasks and self._options.wait == 0:
-                await asyncio.sleep(REST_SECONDS)
+                await asyncio.sleep(RETRY_SECONDS)
 
-    def _room(self) -> int:
-        return self._reserve.room(self._options.concurrency - self._running)
+    def _capacity(self) -> int:
+        return self._buffer.capacity(self._options.concurrency - self._running)
 
-    def _start(self) -> None:
-        for task, sent in self._reserve.take(
-            self._options.concurrency + self._options.queued - self._running
-        ):
+    def _fill_slots(self) -> None:
+        for task, sent in self._buffer.take(self._options.concurrency + self._options.queued - self._running):
             self._running += 1
             try:
-                self._begin(task, sent)
+                self._start_handler(task, sent)
             except BaseException as error:  # The worker ends with this error.
-                self._break(error)
+                self._abort(error)
 
-    def _leave(self) -> None:
+    def _free_slot(self) -> None:
         """Free the place of a handler that has ended."""
         self._running -= 1
-        self._reserve.ended()
-        self._start()
-        if self._room():
-            self._has_room.set()
+        self._buffer.ended()
+        self._fill_slots()
+        if self._capacity():
+            self._has_capacity.set()
 
-    async def _return_late(self) -> None:
+    async def _maintain(self) -> None:
         while True:
-            await asyncio.sleep(LOOK_SECONDS)
+            await asyncio.sleep(POLL_SECONDS)
             now = time.monotonic()
-            self._give_back(now)
-            self._look_after_all(now - LOOK_SECONDS)
+            self._release_overdue(now)
+            self._supervise_all(now - POLL_SECONDS)
 
-    def _give_back(self, now: float) -> None:
+    def _release_overdue(self, now: float) -> None:
         """Release the tasks that have waited for too long."""
-        for task, _ in self._reserve.late(now):
-            self._settles.put(task, Release())
+        for task, _ in self._buffer.overdue(now):
+            self._settler.put(task, Release())
 
-    def _keep(self, steps: Coroutine[Any, Any, None]) -> None:
-        work = asyncio.create_task(steps)
-        self._working.add(work)
-        work.add_done_callback(self._forget)
+    def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> None:
+        work = asyncio.create_task(coroutine)
+        self._background.add(work)
+        work.add_done_callback(self._on_task_done)
 
-    def _forget(self, work: asyncio.Task[None]) -> None:
-        self._working.discard(work)
+    def _on_task_done(self, work: asyncio.Task[None]) -> None:
+        self._background.discard(work)
         error = work.exception()
         if error is not None:
-            self._break(error)
+            self._abort(error)
 
-    def _break(self, error: BaseException) -> None:
+    def _abort(self, error: BaseException) -> None:
         """End the worker with this error."""
-        if not self._broken.done():
-            self._broken.set_exception(error)
+        if not self._fatal_error.done():
+            self._fatal_error.set_exception(error)
 
-    def _begin(self, task: Task, sent: float) -> None:
+    def _start_handler(self, task: Task, sent: float) -> None:
         """Start the handler of a task."""
         progress = task.progress
-        work = Work(task, self._runs[task.queue](task), progress, sent, time.monotonic())
+        work = ActiveTask(task, self._runs[task.queue](task), progress, sent, time.monotonic())
         if task.lease < SHORT_LEASE_SECONDS:
-            self._keep(self._look_after(work))
+            self._spawn(self._supervise(work))
         else:
-            self._short[work.run.ended] = work
-            work.run.ended.add_done_callback(self._tell)
+            self._unsupervised[work.run.ended] = work
+            work.run.ended.add_done_callback(self._on_handler_done)
 
-    def _tell(self, ended: Future[Outcome]) -> None:
+    def _on_handler_done(self, ended: Future[Outcome]) -> None:
         """Note the end of a handler, in its own thread. One word to the event loop is enough for many."""
         self._ended.append(ended)
-        if not self._is_told:
-            self._is_told = True
+        if not self._wakeup_pending:
+            self._wakeup_pending = True
             with suppress(RuntimeError):  # The worker has ended before the handler.
-                self._loop.call_soon_threadsafe(self._finish_all)
+                self._loop.call_soon_threadsafe(self._settle_finished)
 
-    def _finish_all(self) -> None:
+    def _settle_finished(self) -> None:
         """Settle the tasks whose handlers have ended soon."""
-        self._is_told = False
+        self._wakeup_pending = False
         while self._ended:
-            work = self._short.pop(self._ended.popleft(), None)
+            work = self._unsupervised.pop(self._ended.popleft(), None)
             if work is None:
                 continue
             if (
@@ -250,85 +248,87 @@ class Engine:
                 or work.run.ended.cancelled()
                 or work.run.ended.exception()
             ):
-                self._keep(self._look_after(work))
+                self._spawn(self._supervise(work))
                 continue
-            self._leave()
-            self._settles.put(work.task, work.run.ended.result())
+            self._free_slot()
+            self._settler.put(work.task, work.run.ended.result())
 
-    def _look_after_all(self, begun: float) -> None:
+    def _supervise_all(self, started: float) -> None:
         """Look after the handlers that go on since this time."""
-        for ended, work in list(self._short.items()):
-            if work.begun > begun:
+        for ended, work in list(self._unsupervised.items()):
+            if work.started > started:
                 break
-            del self._short[ended]
-            self._keep(self._look_after(work))
+            del self._unsupervised[ended]
+            self._spawn(self._supervise(work))
 
-    async def _look_after(self, work: Work) -> None:
+    async def _supervise(self, work: ActiveTask) -> None:
         """Keep the lease of a task until its handler has ended, and settle it."""
-        task, run, progress, sent, begun = work
+        task, run, progress, sent, started = work
         ended: asyncio.Future[Outcome] = asyncio.wrap_future(run.ended)
         # A task that no thread has begun by then is released.
-        late = self._loop.call_later(begun + WAIT_SECONDS - time.monotonic(), self._give_up_late, run)
-        lost = asyncio.create_task(self._hold(task, sent, begun))
+        overdue = self._loop.call_later(
+            started + WAIT_SECONDS - time.monotonic(), self._withdraw_overdue, run
+        )
+        lost = asyncio.create_task(self._heartbeat(task, sent, started))
         try:
-            await _first(ended, lost, self._time_is_up)
+            await _wait_any(ended, lost, self._grace_expired)
             if not ended.done():
                 task.cancelled = True
                 run.cancel()
                 if lost.done():
                     log.warning("task %s: the lease is lost, so its handler is cancelled", task.id)
-                    await self._keep_place(work, ended)
+                    await self._hold_slot(work, ended)
                     return
                 await asyncio.wait({ended}, timeout=CLEANUP_SECONDS)
         finally:
-            late.cancel()
+            overdue.cancel()
             lost.cancel()
             ended.cancel()
-            self._leave()
+            self._free_slot()
         outcome = Release() if ended.cancelled() else ended.result()
         if task.progress != progress and not isinstance(outcome, Complete):
             # The next attempt goes on from there. Without an answer, it begins where this one has begun.
             with suppress(StoreError):
                 await self._extends.add(task)
-        await self._settles.settle(task, outcome)
+        await self._settler.settle(task, outcome)
 
-    async def _keep_place(self, work: Work, ended: asyncio.Future[Outcome]) -> None:
+    async def _hold_slot(self, work: ActiveTask, ended: asyncio.Future[Outcome]) -> None:
         """Wait for as long as a cancelled handler goes on. One that outlasts its longest run hangs."""
         task = work.task
-        left = max(work.begun + task.run_max - time.monotonic(), 0) + CLEANUP_SECONDS
-        if await _first(ended, self._time_is_up, seconds=left if task.run_max else None):
+        left = max(work.started + task.run_max - time.monotonic(), 0) + CLEANUP_SECONDS
+        if await _wait_any(ended, self._grace_expired, seconds=left if task.run_max else None):
             return
         log.error("task %s: its handler hangs, and goes on after its longest run", task.id)
         while not work.run.abandon():
-            if await _first(ended, self._time_is_up, seconds=LOOK_SECONDS):
+            if await _wait_any(ended, self._grace_expired, seconds=POLL_SECONDS):
                 return
 
-    def _give_up_late(self, run: Run) -> None:
-        if run.leave():
-            self._reserve.slow_down()
+    def _withdraw_overdue(self, run: Execution) -> None:
+        if run.withdraw():
+            self._buffer.reset()
 
-    async def _hold(self, task: Task, sent: float, begun: float) -> None:
+    async def _heartbeat(self, task: Task, sent: float, started: float) -> None:
         """Extend the lease after every third of its length, counted from when the request was sent.
 
         After a claim that waited longer than that, extend at once. Return once the lease is lost.
         """
-        end = begun + task.lease
+        end = started + task.lease
         while True:
             # Leases of one length are due at the same moments, so that one request extends them all.
-            moments = max(task.lease / 12, 0.001)  # Nothing may be left at the end of the longest run.
-            due = (sent + task.lease / 3) // moments * moments
+            tick = max(task.lease / 12, 0.001)  # Nothing may be left at the end of the longest run.
+            due = (sent + task.lease / 3) // tick * tick
             await asyncio.sleep(due - time.monotonic())
-            asked = time.monotonic()
+            extend_sent = time.monotonic()
             try:
-                task.lease = await asyncio.wait_for(self._extends.add(task), end - asked)
-            except (*LOST, asyncio.TimeoutError):
+                task.lease = await asyncio.wait_for(self._extends.add(task), end - extend_sent)
+            except (*LEASE_LOST_ERRORS, asyncio.TimeoutError):
                 return
             except StoreError as error:
                 # Whatever the error, the lease is held until it expires.
                 log.warning("the lease of task %s could not be extended: %s", task.id, error)
-                await asyncio.sleep(min(REST_SECONDS, end - time.monotonic()))
+                await asyncio.sleep(min(RETRY_SECONDS, end - time.monotonic()))
             else:
-                sent, end = asked, asked + task.lease
+                sent, end = extend_sent, extend_sent + task.lease
 
     async def _extend(self, tasks: list[Task]) -> list[float]:
         if len(tasks) == 1:
@@ -336,7 +336,7 @@ class Engine:
         return await self._store.extend_many(tasks, self._options.lease)
 
 
-async def _first(*ends: asyncio.Future[Any], seconds: float | None = None) -> bool:
+async def _wait_any(*ends: asyncio.Future[Any], seconds: float | None = None) -> bool:
     """Wait until one of these is done, for `seconds` at most. Return whether one is."""
     done, _ = await asyncio.wait(ends, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
     return bool(done)

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from queue import SimpleQueue
 from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
 
-from taskstore.protocol.tracing import attempt
+from taskstore.protocol.tracing import attempt_span
 from taskstore.task import Complete, Failure, Outcome, Release, Task
 
 if TYPE_CHECKING:
@@ -37,11 +37,11 @@ class Cancelled(SystemExit):
 
 
 @dataclass(frozen=True)
-class Run:
+class Execution:
     """A handler at work, or one that waits for a thread."""
 
     ended: Future[Outcome]
-    leave: Callable[[], bool]
+    withdraw: Callable[[], bool]
     """Gives the task up if its handler has not begun. Tells whether that is so."""
     cancel: Callable[[], object]
     """Stops the handler if that is possible. A thread can only look at `task.cancelled`."""
@@ -49,14 +49,14 @@ class Run:
     """Leaves a handler that nothing stops to itself. Tells whether another one can have its place."""
 
 
-def begun() -> Future[T]:
+def running_future() -> Future[T]:
     """Return a future that nobody can cancel, because the work goes on whoever waits for it."""
     future: Future[T] = Future()
     future.set_running_or_notify_cancel()
     return future
 
 
-def failure(task: Task, error: BaseException) -> Outcome:
+def outcome_of_error(task: Task, error: BaseException) -> Outcome:
     """Return how a handler ended that raised this."""
     # Classes of the program that derive from these may lack what another process needs to read them.
     if isinstance(error, Failure):
@@ -65,39 +65,39 @@ def failure(task: Task, error: BaseException) -> Outcome:
         return Release(error.delay)
     log.error("task %s failed", task.id, exc_info=error)
     # The message comes first, because a crowded store keeps only the beginning.
-    what = "".join(traceback.format_exception_only(type(error), error))
-    return Failure(what + "".join(reversed(traceback.format_tb(error.__traceback__))))
+    message = "".join(traceback.format_exception_only(type(error), error))
+    return Failure(message + "".join(reversed(traceback.format_tb(error.__traceback__))))
 
 
-def completion(task: Task, result: object) -> Outcome:
+def outcome_of_result(task: Task, result: object) -> Outcome:
     """Return how a handler ended that returned this."""
     if isinstance(result, BaseException):  # Another word for `raise`.
-        return failure(task, result)
+        return outcome_of_error(task, result)
     if isinstance(result, Awaitable | Iterator | AsyncIterator):
-        what = f"the handler has returned a {type(result).__name__}, whose work nobody has done"
-        return failure(task, TypeError(what))
+        message = f"the handler has returned a {type(result).__name__}, whose work nobody has done"
+        return outcome_of_error(task, TypeError(message))
     try:
         return result if isinstance(result, Complete) else Complete(result)
     except Exception as error:
         # Another attempt would repeat the work, and end in the same way.
         log.exception("the result of task %s cannot be kept", task.id)
-        what = f"{type(error).__name__}: {error}"
-        return Failure(f"the work is done, but its result cannot be kept: {what}", discard=True)
+        message = f"{type(error).__name__}: {error}"
+        return Failure(f"the work is done, but its result cannot be kept: {message}", discard=True)
 
 
-def finish(handler: Handler, task: Task) -> Outcome:
+def run_handler(handler: Handler, task: Task) -> Outcome:
     """Run a handler to its end."""
     try:
-        with attempt(task):
+        with attempt_span(task):
             result = handler(task)
     except Cancelled:
         raise
     except BaseException as error:  # sys.exit() in a handler ends one attempt, not the worker.
-        return failure(task, error)
-    return completion(task, result)
+        return outcome_of_error(task, error)
+    return outcome_of_result(task, result)
 
 
-class Threads:
+class ThreadPool:
     """Threads that do not keep the program from ending, as those of an executor would."""
 
     def __init__(self, count: int) -> None:
@@ -119,7 +119,7 @@ class Threads:
             if not ended.set_running_or_notify_cancel():
                 continue
             try:
-                ended.set_result(finish(handler, task))
+                ended.set_result(run_handler(handler, task))
             except BaseException as error:  # The worker ends with this error.
                 ended.set_exception(error)
             with self._lock:
@@ -136,11 +136,13 @@ class Threads:
         self._add_thread()
         return True
 
-    def run(self, handler: Handler, task: Task) -> Run:
+    def run(self, handler: Handler, task: Task) -> Execution:
         """Run a handler in a thread."""
         ended: Future[Outcome] = Future()
         self._jobs.put((ended, handler, task))
-        return Run(ended, leave=ended.cancel, cancel=ended.cancel, abandon=lambda: self._abandon(ended))
+        return Execution(
+            ended, withdraw=ended.cancel, cancel=ended.cancel, abandon=lambda: self._abandon(ended)
+        )
 
     def close(self) -> None:
         """End the threads that are idle, and the others after their handler."""
@@ -150,27 +152,27 @@ class Threads:
 
 def run_on_loop(
     loop: asyncio.AbstractEventLoop, handler: Callable[[Task], Coroutine[Any, Any, object]], task: Task
-) -> Run:
+) -> Execution:
     """Run a coroutine on the event loop of the program."""
-    ended: Future[Outcome] = begun()
+    ended: Future[Outcome] = running_future()
 
     async def work() -> None:
         try:
-            with attempt(task):
+            with attempt_span(task):
                 result = await handler(task)
         except asyncio.CancelledError as error:
-            is_over = task.cancelled or _is_cancelled()
-            ended.set_result(Release() if is_over else failure(task, error))
+            is_stopping = task.cancelled or _is_cancelled()
+            ended.set_result(Release() if is_stopping else outcome_of_error(task, error))
         except KeyboardInterrupt:  # The program's own handler of Ctrl-C has raised it wherever the loop was.
             ended.set_result(Release())
             raise
         except BaseException as error:  # sys.exit() would end the event loop, and all that runs on it.
-            ended.set_result(failure(task, error))
+            ended.set_result(outcome_of_error(task, error))
         else:
-            ended.set_result(completion(task, result))
+            ended.set_result(outcome_of_result(task, result))
 
     running = asyncio.run_coroutine_threadsafe(work(), loop)
-    return Run(ended, leave=lambda: False, cancel=running.cancel)
+    return Execution(ended, withdraw=lambda: False, cancel=running.cancel)
 
 
 def _is_cancelled() -> bool:

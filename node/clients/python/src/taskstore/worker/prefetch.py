@@ -11,13 +11,13 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-AHEAD_SECONDS = 0.05
+PREFETCH_SECONDS = 0.05
 """A claim gets the tasks that will begin in this time, or in that of two claims if they take longer."""
 WAIT_SECONDS = 1.0
 """How long a claimed task may wait for a place before other workers get it."""
 
 
-class Reserve(Generic[T]):
+class PrefetchBuffer(Generic[T]):
     """Claimed tasks that wait for a place.
 
     While tasks take milliseconds, no place is idle until the next claim is answered, and claims are few.
@@ -26,45 +26,45 @@ class Reserve(Generic[T]):
     def __init__(self) -> None:
         self._waiting: deque[tuple[T, float]] = deque()
         """Each task with the time at which it is given back."""
-        self._ahead = 0
+        self._prefetch = 0
         self._ended = 0
         self._since = time.monotonic()
 
     def __len__(self) -> int:
         return len(self._waiting)
 
-    def room(self, free: int) -> int:
+    def capacity(self, free: int) -> int:
         """Return how many tasks to claim for `free` places. 0: wait until more have ended."""
-        room = free + self._ahead - len(self._waiting)
-        return room if room > self._ahead // 2 else 0
+        capacity = free + self._prefetch - len(self._waiting)
+        return capacity if capacity > self._prefetch // 2 else 0
 
     def ended(self) -> None:
         """Count a task that has ended."""
         self._ended += 1
 
-    def add(self, items: list[T], asked: int, sent: float, lease: float) -> None:
+    def add(self, items: list[T], requested: int, sent: float, lease: float) -> None:
         """Add the tasks of a claim, and see how fast tasks have ended since the one before.
 
         After a claim that was sent at this time and got fewer tasks than it has asked for, there are no more.
         """
         now = time.monotonic()
-        ahead = max(AHEAD_SECONDS, 2 * (now - sent)) / max(now - self._since, 0.001)
-        self._ahead = int(self._ended * ahead) if len(items) == asked else 0
+        factor = max(PREFETCH_SECONDS, 2 * (now - sent)) / max(now - self._since, 0.001)
+        self._prefetch = int(self._ended * factor) if len(items) == requested else 0
         self._ended, self._since = 0, now
         end = now + min(WAIT_SECONDS, lease / 3)
         self._waiting.extend((item, end) for item in items)
 
-    def take(self, places: int) -> Iterator[T]:
+    def take(self, slots: int) -> Iterator[T]:
         """Yield tasks for this number of places."""
-        for _ in range(min(places, len(self._waiting))):
+        for _ in range(min(slots, len(self._waiting))):
             yield self._waiting.popleft()[0]
 
-    def late(self, now: float) -> Iterator[T]:
+    def overdue(self, now: float) -> Iterator[T]:
         """Yield the tasks that have waited for too long."""
         while self._waiting and self._waiting[0][1] <= now:
-            self.slow_down()
+            self.reset()
             yield self._waiting.popleft()[0]
 
-    def slow_down(self) -> None:
+    def reset(self) -> None:
         """Claim nothing ahead, because tasks take longer than before."""
-        self._ahead = 0
+        self._prefetch = 0

@@ -9,7 +9,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
 
-class Turns:
+class QueueWeights:
     """Shares the places of a worker by weight between the queues that have tasks."""
 
     def __init__(self, weights: Mapping[str, float]) -> None:
@@ -21,7 +21,7 @@ class Turns:
         """Return the queues. The store gives the tasks of the first one that has any."""
         return sorted(self._shares, key=self._shares.__getitem__)
 
-    def took(self, queues: Iterable[str]) -> None:
+    def record(self, queues: Iterable[str]) -> None:
         """Note the queue of each task that the store has given for this order."""
         taken = Counter(queues)
         if not taken:

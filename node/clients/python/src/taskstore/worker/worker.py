@@ -20,9 +20,9 @@ from taskstore.protocol.wire import Seconds, milliseconds
 from taskstore.v1 import CLAIM_QUEUES_MAX, CLAIM_WORKER_BYTES_MAX
 
 from .engine import Engine, Options
-from .executors import Handler, Threads, run_on_loop
-from .process_pool import Processes
-from .weights import Turns
+from .executors import Handler, ThreadPool, run_on_loop
+from .process_pool import ProcessPool
+from .weights import QueueWeights
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
     from taskstore.task import Task
 
-    from .executors import Run
+    from .executors import Execution
 
 H = TypeVar("H", bound=Handler)
 
@@ -62,13 +62,13 @@ class Worker:
     ) -> None:
         self._settings = (store or Store()).settings
         self._processes = processes
-        shown = (name or socket.gethostname()).encode()[:CLAIM_WORKER_BYTES_MAX].decode(errors="ignore")
+        worker_name = (name or socket.gethostname()).encode()[:CLAIM_WORKER_BYTES_MAX].decode(errors="ignore")
         self._options = Options(
             concurrency=concurrency or ((os.cpu_count() or 1) if processes else 10),
             lease=milliseconds(lease) / 1_000,
             wait=milliseconds(wait) / 1_000,
             grace=milliseconds(grace) / 1_000,
-            name=shown,
+            name=worker_name,
         )
         self._handlers: dict[str, Handler] = {}
         self._weights: dict[str, float] = {}
@@ -122,11 +122,15 @@ class Worker:
             raise ValueError("the worker has no handler: decorate a function with @worker.handler(queue)")
         loop = asyncio.get_running_loop()
         functions = [one for one in self._handlers.values() if not inspect.iscoroutinefunction(one)]
-        pool = Processes(self._options.concurrency) if self._processes else Threads(self._options.concurrency)
-        if functions and isinstance(pool, Processes):
+        pool = (
+            ProcessPool(self._options.concurrency)
+            if self._processes
+            else ThreadPool(self._options.concurrency)
+        )
+        if functions and isinstance(pool, ProcessPool):
             # Functions that no other process can import fail here, and not at each task.
             pickle.dumps(functions)
-        runs: dict[str, Callable[[Task], Run]] = {
+        runs: dict[str, Callable[[Task], Execution]] = {
             queue: partial(pool.run if handler in functions else partial(run_on_loop, loop), handler)
             for queue, handler in self._handlers.items()
         }
@@ -134,11 +138,11 @@ class Worker:
         # The event loop begins coroutines at once, so none may wait there.
         queued = pool.queued if len(functions) == len(runs) else 0
         options = replace(self._options, queued=queued)
-        engine = Engine(store, runs, Turns(self._weights), options, self._stop)
+        engine = Engine(store, runs, QueueWeights(self._weights), options, self._stop)
 
         async def work() -> None:
             try:
-                if functions and isinstance(pool, Processes):
+                if functions and isinstance(pool, ProcessPool):
                     await pool.start()
                 await engine.run()
             finally:

@@ -11,7 +11,7 @@ from django.tasks import DEFAULT_TASK_BACKEND_ALIAS, task_backends
 
 from taskstore.django.backend import Backend
 from taskstore.django.runner import run
-from taskstore.protocol.queue_names import store_queue
+from taskstore.protocol.queue_names import to_queue_name
 from taskstore.worker import Worker
 
 
@@ -46,6 +46,6 @@ class Command(BaseCommand):
         name = socket.gethostname()
         worker = Worker(backend.store, concurrency=options["concurrency"], grace=options["grace"], name=name)
         for queue in queues:
-            worker.handler(store_queue(queue))(partial(run, backend, name))
+            worker.handler(to_queue_name(queue))(partial(run, backend, name))
         self.stdout.write(f"doing the tasks of {', '.join(queues)}")
         worker.run()
