@@ -1,4 +1,4 @@
-"""Brokers that a test may hurt: a store of three members, Redis, and Redis with replicas and sentinels."""
+"""Brokers for fault injection: a store of three members, Redis, and Redis with Sentinel."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ BENCH_SECONDS = 600
 
 
 class Broker(Protocol):
-    """What a story needs."""
+    """What a failure scenario needs from a broker."""
 
     settings: Mapping[str, object]
     """Settings of Celery."""
@@ -32,10 +32,10 @@ class Broker(Protocol):
         """Return how many tasks are not finished."""
 
     def restart(self, number: signal.Signals) -> None:
-        """End the broker with a signal, and start it again."""
+        """Stop the broker with a signal, and restart it."""
 
     def kill_leader(self) -> None:
-        """Kill the member that the others follow, as a lost machine does."""
+        """Kill the leader."""
 
     def close(self) -> None:
         """End all processes."""
@@ -107,7 +107,7 @@ class Cluster:
         return None
 
     def kill_leader(self) -> None:
-        """Kill the member that the others follow, as a lost machine does."""
+        """Kill the leader."""
         leader = self._leader()
         assert leader
         os.kill(leader, signal.SIGKILL)
@@ -167,12 +167,12 @@ class RedisServer:
 
 
 def timeout(seconds: float) -> dict[str, object]:
-    """Return options with which Redis gives back tasks after this time. By default it is an hour."""
+    """Return options that set the visibility timeout, which defaults to an hour."""
     return {"visibility_timeout": seconds, "unacked_restore_interval": 0.5, "unacked_restore_throttle": 1}
 
 
 class OneRedis:
-    """Redis as it is after its installation."""
+    """Redis with its default configuration."""
 
     def __init__(self, folder: Path, lease: float) -> None:
         self._server = RedisServer(folder / "redis")
@@ -192,7 +192,7 @@ class OneRedis:
 
 
 class ThreeRedis:
-    """Redis with two replicas, and three sentinels that choose another primary when the test says so."""
+    """Redis with two replicas and three sentinels, which fail over when the test allows it."""
 
     def __init__(self, folder: Path, lease: float) -> None:
         self._primary = RedisServer(folder / "0")

@@ -1,4 +1,4 @@
-"""A real member for each test module that wants one, and ways to hurt it."""
+"""Fixtures that run real members and worker processes."""
 
 from __future__ import annotations
 
@@ -26,17 +26,17 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
 TIMEOUT = 120.0
-"""How long a test waits for what has to come."""
+"""Upper limit for any wait in a test."""
 LEASE = 6.0
-"""The shortest lease that a test may count on: the machine can stand still for two thirds of it."""
+"""The shortest safe lease: a loaded machine can stall for two thirds of it."""
 PACKAGE = Path(__file__).parents[1]
 PROCESS = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
 PORTS = itertools.cycle(range(10_000 + 1_000 * PROCESS, 11_000 + 1_000 * PROCESS))
-"""Each process of the tests has its own ports, below those that the system gives to outgoing connections."""
+"""Each test process has its own port range, below the ephemeral ports."""
 
 
 def _install_entry_points() -> None:
-    """Let Celery find this package as if it were installed. Programs get the path from `sys.path`."""
+    """Register the package's entry points as if it were installed. Subprocesses inherit `sys.path`."""
     folder = tempfile.mkdtemp(prefix="taskstore-metadata-")
     atexit.register(shutil.rmtree, folder)
     write = "import sys, flit_core.buildapi as b; b.prepare_metadata_for_build_wheel(sys.argv[1])"
@@ -48,16 +48,15 @@ def _install_entry_points() -> None:
 _install_entry_points()
 
 
-def until(condition: Callable[[], object], what: str = "it") -> None:
-    """Wait until something is so."""
+def until(condition: Callable[[], object], what: str = "a condition") -> None:
+    """Poll until the condition is true."""
     deadline = time.monotonic() + TIMEOUT
     while not condition():
-        assert time.monotonic() < deadline, f"{what} was not so after {TIMEOUT} s"
+        assert time.monotonic() < deadline, f"timed out after {TIMEOUT} s waiting for {what}"
         time.sleep(0.02)
 
 
 def taskstore_binary() -> str:
-    """Return the program that the tests use."""
     return os.environ.get("TASKSTORE") or shutil.which("taskstore") or "taskstore"
 
 
@@ -66,7 +65,7 @@ class Member:
 
     def __init__(self, folder: Path, *more: str) -> None:
         self.folder = folder
-        # Another program may take a free port before the member does.
+        # Another process may take a free port before the member does.
         for _ in range(5):
             self.port, self.health_port = free_ports(2)
             self.command = [
@@ -86,7 +85,7 @@ class Member:
         return f"127.0.0.1:{self.port}"
 
     def start(self) -> bool:
-        """Start the member, and wait until it serves. Return whether it did not end."""
+        """Start the member and wait until it is ready. Return False if it exited."""
         self.process = subprocess.Popen(self.command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         until(lambda: self._is_ready() or self.process.poll() is not None, "the member's readiness")
         return self.process.poll() is None
@@ -108,12 +107,10 @@ class Member:
 
 
 def free_ports(count: int) -> list[int]:
-    """Return ports on which nobody listens."""
     return list(itertools.islice(filter(is_free, PORTS), count))
 
 
 def is_free(port: int) -> bool:
-    """Return whether a server can have this port."""
     try:
         socket.create_server(("127.0.0.1", port)).close()
     except OSError:
@@ -123,7 +120,7 @@ def is_free(port: int) -> bool:
 
 @pytest.fixture(scope="session")
 def member(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Member]:
-    """One member that no test may kill."""
+    """A shared member, which no test may kill."""
     member = Member(tmp_path_factory.mktemp("member"))
     yield member
     member.kill()
@@ -131,7 +128,7 @@ def member(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Member]:
 
 @pytest.fixture
 def own_member(tmp_path: Path) -> Iterator[Member]:
-    """A member of the test's own."""
+    """A member private to the test."""
     member = Member(tmp_path / "member")
     yield member
     member.kill()
@@ -139,7 +136,7 @@ def own_member(tmp_path: Path) -> Iterator[Member]:
 
 @pytest.fixture
 def namespace(request: pytest.FixtureRequest) -> str:
-    """A namespace of the test's own."""
+    """A namespace private to the test."""
     name: str = request.node.name
     return name.partition("[")[0].replace("_", "-")[:63].strip("-")
 
@@ -151,7 +148,7 @@ def store(member: Member, namespace: str) -> Iterator[Store]:
 
 
 class WorkerProcess:
-    """A worker's program as a process of its own, in a process group that Ctrl-C would reach."""
+    """A worker script in its own process group, so that it can receive Ctrl-C."""
 
     def __init__(self, path: Path, text: str, endpoint: str, namespace: str) -> None:
         path.write_text(text)

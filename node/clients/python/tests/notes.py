@@ -1,4 +1,4 @@
-"""Handlers that note what they do. They stand alone, since each process for handlers imports this module."""
+"""Handlers that log to a file. They have their own module, because each handler process imports it."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def note(task: Task) -> str:
 
 
 def wait(task: Task) -> str:
-    """Note the beginning, and wait until the file that the payload names is gone."""
+    """Log the start, and wait until the file named by the payload is deleted."""
     note(task)
     while Path(task.payload).exists():
         time.sleep(0.01)
@@ -28,5 +28,5 @@ def wait(task: Task) -> str:
 
 
 def crash(_: Task) -> None:
-    """End the process as a lack of memory does."""
+    """Die as if killed by the OOM killer."""
     os.kill(os.getpid(), signal.SIGKILL)

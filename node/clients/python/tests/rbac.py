@@ -1,4 +1,4 @@
-"""Stores with rules of who may do what. Each caller has a token, in a file of its name."""
+"""Stores with access rules. Each caller's token is in a file named after it."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class RbacMember(Member):
 
 
 def rules_from_docs(page: str, caller: str) -> str:
-    """Return the rules that a page of the manual shows for this caller and its kin."""
+    """Return the block of access rules in a manual page that mentions this caller."""
     blocks = re.findall(r"^    rules:\n((?:      .*\n)+)", (DOCS / page).read_text(), re.MULTILINE)
     (block,) = (block for block in blocks if f": {caller}}}" in block)
     return dedent(block).replace("\n", "\n  ")

@@ -1,4 +1,4 @@
-"""An app of Celery with its programs, on any broker."""
+"""A Celery app and its processes, on any broker."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ class Shop:
         self._started: list[subprocess.Popen[bytes]] = []
 
     def celery(self, *words: str) -> subprocess.Popen[bytes]:
-        """Start a program of Celery."""
+        """Run a `celery` command."""
         number = len(self._started)
         with (self.folder / f"{number}.log").open("wb") as output:
             command = [sys.executable, "-m", "celery", "-A", "shop", *words]
@@ -97,7 +97,7 @@ class Shop:
         return program
 
     def send(self, task: str, *args: object, **options: Any) -> Any:
-        """Send a task as a web server does, which need not have the code."""
+        """Send a task by name, as a web server without the task's code does."""
         return self.app.send_task(f"shop.{task}", args, **options)
 
     def do(self, task: str, *args: object, **options: object) -> Any:
@@ -105,16 +105,16 @@ class Shop:
         return self.app.signature(f"shop.{task}", args=args, **options)
 
     def open(self, gate: str) -> None:
-        """Let the tasks end that wait at this gate."""
+        """Release the tasks that wait at this gate."""
         self.counters.put(gate, "open")
 
     def count(self, name: str) -> int:
-        """Return how often a task has begun, or with `-ended` how often it came to its end."""
+        """Return how often a task started or, with the suffix `-ended`, finished."""
         record = self.counters.record(name)
         return record.json if record else 0
 
     def close(self) -> None:
-        """Kill all programs, and show what they said."""
+        """Kill all processes and print their output."""
         for program in self._started:
             kill(program)
         self.app.close()
@@ -124,7 +124,7 @@ class Shop:
 
 
 def kill(program: subprocess.Popen[bytes]) -> None:
-    """Kill a program with all of its processes, as a lost machine does."""
+    """Kill a process and all its children, as a machine failure would."""
     with suppress(ProcessLookupError):
         os.killpg(program.pid, signal.SIGKILL)
     program.wait()

@@ -63,7 +63,7 @@ TURNS, TASKS_OF_TURN = 40, 50
 
 
 def creates(urls: dict[str, str]) -> None:
-    """Print how many tasks a second one program creates with each broker, and its processor time for one."""
+    """Print one producer's create rate and CPU time per task for each broker."""
     apps = {broker: Celery(broker=url, set_as_current=False) for broker, url in urls.items()}
     found: dict[str, list[tuple[float, float]]] = {broker: [] for broker in urls}
     for turn in range(TURNS + 1):
@@ -82,9 +82,9 @@ def creates(urls: dict[str, str]) -> None:
 
 
 def worked(folder: Path, command: list[str], variables: dict[str, str], tasks: int) -> float:
-    """Return how many tasks a second a worker does. The first and the last one note the time."""
+    """Return a worker's throughput. The first and last task record the time."""
     paths = [folder / "speed.py", *(Path(folder, name) for name in ("first", "last"))]
-    # Processes begin as fast as with an installed package, whose modules are compiled.
+    # Cache bytecode, so that processes start as fast as with an installed package.
     compiled = {
         "PYTHONDONTWRITEBYTECODE": "",
         "PYTHONPYCACHEPREFIX": str(Path(tempfile.gettempdir(), "speed")),
@@ -103,7 +103,7 @@ def worked(folder: Path, command: list[str], variables: dict[str, str], tasks: i
 
 
 def celery(url: str, pool: str, tasks: int) -> tuple[float, float]:
-    """Return how many tasks a second one program creates, and a worker of Celery does."""
+    """Return the throughput of one producer and of a Celery worker."""
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         (folder / "speed.py").write_text(CELERY)
@@ -136,7 +136,7 @@ def own(endpoint: str, kind: str, tasks: int) -> tuple[float, float]:
 
 
 def main(rounds: int, tasks: int) -> None:
-    """Measure all in turns."""
+    """Run all measurements, interleaved."""
     with tempfile.TemporaryDirectory(dir="/var/tmp") as name:
         member = Member(Path(name, "store"))
         always = RedisServer(Path(name, "always"), "--appendonly", "yes", "--appendfsync", "always")

@@ -1,4 +1,4 @@
-"""Runs test suites of others. They come from the source packages of what is installed."""
+"""Runs third-party test suites, taken from the source distributions of the installed packages."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def source(package: str, folder: Path) -> Path:
 def run(folder: Path, variables: Mapping[str, str], *words: str) -> None:
     """Run a suite with the libraries of this process.
 
-    Tests of others count on the speed of the machine, so one that fails is tried again.
+    These suites are timing-dependent, so a failed test is retried.
     """
     options = (
         "-q",
@@ -52,5 +52,5 @@ def run(folder: Path, variables: Mapping[str, str], *words: str) -> None:
 
 
 def but(left_out: Mapping[str, str]) -> str:
-    """Return the expression of pytest that leaves these tests out."""
+    """Return a pytest `-k` expression that excludes these tests."""
     return " and ".join(f"not ({name})" for name in left_out)

@@ -1,4 +1,4 @@
-"""Stores with rules of who may do what."""
+"""Token authentication and authorization."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def test_the_file_is_read_once_more_after_a_token_has_expired(
     sent: list[str] = []
 
     class Expiring(Store):
-        """Tokens of `taskstore dev` never expire, so this refuses one in place of the store."""
+        """Tokens of `taskstore dev` never expire, so this simulates the rejection."""
 
         def _send(self, attempt: Attempt) -> Response | NoResponse:
             sent.append(attempt.headers["authorization"].removeprefix("Bearer "))

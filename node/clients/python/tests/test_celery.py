@@ -1,4 +1,4 @@
-"""Celery on a real store. `test_celery_vs_redis` has what its users lose with other brokers."""
+"""Celery against a real store. `test_celery_vs_redis` compares failure modes with Redis."""
 
 from __future__ import annotations
 
@@ -196,7 +196,7 @@ def test_a_rejected_message_is_dead_lettered_with_its_payload(connection: Any, s
 def test_a_dropped_connection_keeps_only_the_tasks_that_run(
     member: Member, namespace: str, store: Store
 ) -> None:
-    """Celery drops a broken connection so, and forgets the tasks that no process has begun."""
+    """Celery drops a broken connection this way, and forgets the tasks that have not started."""
     got = []
     connection = Connection(f"taskstore+http://{member.endpoint}/{namespace}?lease={LEASE}")
     consumer = connection.Consumer([Queue("orders")], callbacks=[lambda _, message: got.append(message)])
@@ -226,15 +226,15 @@ def test_a_payload_of_another_program_is_discarded_with_the_reason(connection: A
             return store.get("strange").state == "DISCARDED"
 
         until(is_discarded)
-    assert "no message of Celery" in store.get("strange").error
+    assert "not a Celery message" in store.get("strange").error
 
 
 @pytest.mark.parametrize(
     ("url", "error"),
     [
-        ("taskstore+http://ada:secret@localhost", "no user and password"),
+        ("taskstore+http://ada:secret@localhost", "must not contain a user or password"),
         ("taskstore+http://localhost?leese=3", "unknown option 'leese'"),
-        ("taskstore+http://localhost?lease=soon", "lease must be a number of seconds above 0, and is 'soon'"),
+        ("taskstore+http://localhost?lease=soon", "lease must be a positive number of seconds, but is 'soon'"),
         ("taskstore+http://localhost?ca_file=/none", "does not use TLS"),
     ],
 )

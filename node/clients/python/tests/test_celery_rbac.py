@@ -1,4 +1,4 @@
-"""Celery on a store with the rules of docs/celery.md."""
+"""Celery with the access rules from docs/celery.md."""
 
 from __future__ import annotations
 

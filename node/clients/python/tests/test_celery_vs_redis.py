@@ -1,4 +1,4 @@
-"""Stories on a store and on Redis. docs/celery.md shows side by side what happens in them.
+"""Failure scenarios on a store and on Redis. docs/celery.md compares the results.
 
 Redis has its defaults, and both give back the tasks of a silent worker after the same time.
 """
@@ -117,7 +117,7 @@ def test_the_leader_of_the_store_dies_under_load(play: Play) -> None:
 
 
 def test_producers_get_errors_while_redis_has_no_primary(play: Play) -> None:
-    """What happens to tasks that no replica had yet is chance, so nothing is said about them."""
+    """Whether unreplicated tasks survive is a matter of timing, so nothing is asserted about them."""
     shop, broker = play(ThreeRedis)
     shop.send("run", "ThreeRedis-before", 0)
     broker.kill_leader()

@@ -1,4 +1,4 @@
-"""Chords that are long, large or sent twice. The tests take the steps of the workers, in a fixed order."""
+"""Slow, large and duplicated chords. The tests perform the workers' steps in a fixed order."""
 
 from __future__ import annotations
 
@@ -47,19 +47,19 @@ def take(store: Store) -> list[Task]:
 
 
 def finish(app: Any, part: Task) -> None:
-    """Do what a worker does after a part, whose result is its argument."""
+    """Finish a header task as a worker would, with its argument as the result."""
     (number,), _, canvas = app.backend.decode(part.payload["body"])
     request = Context(part.payload["headers"], chord=canvas["chord"])
     app.backend.mark_as_done(request.id, number, request)
 
 
 def bodies(app: Any, store: Store) -> list[list[int]]:
-    """Return what each body gets that was sent."""
+    """Return the arguments of each body that was sent."""
     return [app.backend.decode(task.payload["body"])[0][0] for task in take(store)]
 
 
 def lives(store: Store) -> dict[str, timedelta]:
-    """Return how long each record of the backend stays."""
+    """Return the TTL of each backend record."""
     now = datetime.now(timezone.utc)
     return {record.key: record.expires - now for record in store.records(limit=None) if record.expires}
 
@@ -127,7 +127,7 @@ def test_a_part_that_ends_twice_at_the_same_time_sends_one_body(
 
 
 def test_a_chord_may_have_more_parts_than_a_record_holds(app: Any, store: Store) -> None:
-    """All parts but the last one are finished by a few writes, because each of their own takes minutes."""
+    """All header tasks but the last are finished in bulk, because one by one would take minutes."""
     backend = app.backend
     parts = [app.AsyncResult(str(uuid.uuid4())) for _ in range(10_000)]
     body = app.signature("total")

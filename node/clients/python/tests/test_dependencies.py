@@ -1,4 +1,4 @@
-"""Parents and children that are created together, in more requests than one."""
+"""Parents and children created in one call that takes several requests."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 class Interrupted(Store):
-    """A store whose workers are quicker than a producer, which can die between two requests."""
+    """Completes available tasks between batches, and can crash the producer between two requests."""
 
     requests_max = 1_000
 
@@ -33,7 +33,7 @@ class Interrupted(Store):
 
 
 def finish(store: Store) -> list[str]:
-    """Do all tasks that are available now."""
+    """Complete all available tasks."""
     done = []
     while tasks := store.claim("parts", tasks_max=1_000):
         store.settle([(task, Complete()) for task in tasks])
@@ -82,7 +82,7 @@ def test_a_family_is_not_begun_without_the_right_to_finish_it(tmp_path: Path) ->
     try:
         with Store(rbac_member.endpoint, token_file=rbac_member.token_file("web")) as store:
             with pytest.raises(
-                NotAllowedError, match=r"Manage on queue parts.*children take several requests"
+                NotAllowedError, match=r"Manage on queue parts.*children span several requests"
             ):
                 store.create_many("parts", family("large", 1_000))
             assert store.stats("parts")["created_total"] == 0

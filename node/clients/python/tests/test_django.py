@@ -1,4 +1,4 @@
-"""Tasks of Django on a real store. Django 6, the first with tasks, needs Python 3.12."""
+"""Django tasks against a real store. They need Django 6, and so Python 3.12."""
 
 from __future__ import annotations
 
@@ -194,6 +194,6 @@ def test_the_highest_priority_comes_first(shop: Path) -> None:  # noqa: ARG001
 def test_an_unknown_option_is_named(shop: Path) -> None:  # noqa: ARG001
     backend = type(task_backends["default"])
     with pytest.raises(
-        ImproperlyConfigured, match="unknown option 'endpoint'; there are attempts_max, ca_file"
+        ImproperlyConfigured, match="unknown option 'endpoint'; valid options are attempts_max, ca_file"
     ):
         backend("default", {"OPTIONS": {"endpoint": "localhost"}})

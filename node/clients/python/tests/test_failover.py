@@ -1,4 +1,4 @@
-"""Several members, lost answers and TLS. The members are real, and so is their TLS."""
+"""Failover, lost responses and TLS, against real members."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 class LosesAnswers:
-    """Passes requests on to a member, and closes the first connections in place of the answer."""
+    """A proxy that forwards requests, but drops the responses of the first connections."""
 
     def __init__(self, member: Member, lost: int) -> None:
         self.lost = lost
@@ -75,7 +75,7 @@ def lossy(member: Member) -> Iterator[LosesAnswers]:
 
 
 def nowhere() -> str:
-    """Return an address on which nobody listens."""
+    """Return an address that refuses connections."""
     return f"127.0.0.1:{free_ports(1)[0]}"
 
 
@@ -125,7 +125,7 @@ def test_a_forked_process_gets_connections_of_its_own(store: Store) -> None:
 
 @pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
 def test_a_process_that_is_forked_during_a_call_can_call(store: Store) -> None:
-    """The fork happens while another thread reads an answer, whatever lock that takes."""
+    """Forks while another thread is reading a response, and so holds any lock that this takes."""
     is_reading, has_forked = threading.Event(), threading.Event()
 
     class Headers(dict[str, str]):
@@ -158,7 +158,7 @@ def test_a_deadline_includes_the_look_up_of_a_name(monkeypatch: pytest.MonkeyPat
     known = socket.getaddrinfo
 
     def look_up(host: str | bytes, *args: Any, **named: Any) -> Any:
-        """Be as slow as a resolver whose name servers do not answer."""
+        """Hang like a resolver whose name servers are down."""
         if host not in {"store.example", b"store.example"} or named.get("flags") == socket.AI_NUMERICHOST:
             return known(host, *args, **named)
         is_over.wait(TIMEOUT)
@@ -251,7 +251,7 @@ def test_tls_with_a_ca_file_and_a_certificate(secure: Member, tmp_path: Path) ->
     connect_as_app = partial(connect, certificate_file=tls / "app.crt", key_file=tls / "app.key")
     with connect_as_app(server_name="demo.shop.svc") as store:
         created = store.create("mail", "over TLS")
-        # A new CA file counts for the next connection.
+        # A new CA file applies to the next connection.
         shutil.copy(tls / "apps.crt", mounted)
         assert store.get(created.id).payload == "over TLS"
         store.close()

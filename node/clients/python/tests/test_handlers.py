@@ -1,4 +1,4 @@
-"""Handlers that go wrong in ways that must not spread, and the turns of their queues."""
+"""Isolation of misbehaving handlers, and queue weights."""
 
 from __future__ import annotations
 
@@ -75,14 +75,14 @@ def test_work_is_not_repeated_for_a_result_that_cannot_be_kept(store: Store) -> 
     with running_worker(worker):
         ids = {name: store.create("mail", name).id for name in results}
         for name, what in [
-            ("not a number", "result cannot be kept: ValueError: Out of range float"),
-            ("no JSON", "result cannot be kept: TypeError: Object of type datetime"),
+            ("not a number", "result cannot be serialized: ValueError: Out of range float"),
+            ("no JSON", "result cannot be serialized: TypeError: Object of type datetime"),
             ("too large", "TOO_LARGE"),
             ("much too large", "TOO_LARGE"),
         ]:
             with pytest.raises(TaskFailedError, match=what):
                 store.result(ids[name])
-        with pytest.raises(TaskFailedError, match="result cannot be kept"):
+        with pytest.raises(TaskFailedError, match="result cannot be serialized"):
             store.result(store.create("async", "no JSON").id)
     assert runs == {name: 1 + (name == "no JSON") for name in results}
 
@@ -95,7 +95,7 @@ def test_what_is_not_a_result_is_not_taken_for_one(store: Store) -> None:
         assert store.result(store.create("mail", "complete").id) == "sent"
         for payload, error in [
             ("failure", "no apples"),
-            ("map", "returned a map, whose work nobody has done"),
+            ("map", "returned a map that was never awaited or iterated"),
         ]:
             task_id = store.create("mail", payload).id
             until(lambda task_id=task_id: store.get(task_id).error)
@@ -104,7 +104,7 @@ def test_what_is_not_a_result_is_not_taken_for_one(store: Store) -> None:
 
 
 class NoSuchAddressError(Failure):
-    """A failure of the program's own, which calls no `__init__` of ours."""
+    """An application subclass that does not call `Failure.__init__`."""
 
     def __init__(self, address: str) -> None:
         self.address = address
@@ -134,7 +134,7 @@ import asyncio
 from taskstore import Worker
 
 async def main():
-    worker = Worker(concurrency=1)  # No claim waits that could get the task back.
+    worker = Worker(concurrency=1)  # No pending claim can take the task again.
     started = asyncio.Event()
 
     @worker.handler("mail")
@@ -162,8 +162,8 @@ def test_queues_with_tasks_share_the_places_by_weight() -> None:
     for _ in range(40):
         given[weights.order()[0]] += 1
         weights.record(weights.order()[:1])
-    assert given["reports"] in {9, 10}, "a queue that was empty has saved nothing up"
-    with pytest.raises(ValueError, match="the weight of the queue mail must be greater than 0, and is 0"):
+    assert given["reports"] in {9, 10}, "an idle queue builds up no credit"
+    with pytest.raises(ValueError, match="the weight of queue mail must be greater than 0, but is 0"):
         Worker(Store()).handler("mail", weight=0)
 
 

@@ -1,4 +1,4 @@
-"""Answers of a store and of proxies before it, as they arrive in pieces of any size."""
+"""Parsing of responses from a store or a proxy, split into reads of any size."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ RESPONSES = {
 
 
 def read(data: bytes, size: int) -> ParsedResponse:
-    """Read an answer in pieces of this size, and then the end of the connection."""
+    """Feed a response in reads of this size, followed by EOF."""
     parser = parse_response()
     next(parser)
     try:
@@ -37,7 +37,7 @@ def read(data: bytes, size: int) -> ParsedResponse:
     except StopIteration as end:
         received: ParsedResponse = end.value
         return received
-    pytest.fail("the answer goes on after the end of the connection")
+    pytest.fail("the parser wants more data after EOF")
 
 
 @pytest.mark.parametrize("size", [1, 2, 7, 1_000])
@@ -55,10 +55,10 @@ def test_an_answer_is_read(kind: str, size: int) -> None:
         (b"", "closed before the end"),
         (OK, "closed before the end"),
         (OK + b"content-length: 9\r\n\r\n{}", "closed before the end"),
-        (OK + b"content-length: -9\r\n\r\n{}", "a body of '-9' bytes"),
-        (OK + b"transfer-encoding: chunked\r\n\r\nxyz\r\n", "a body of 'xyz' bytes"),
-        (b"SSH-2.0-OpenSSH_9.2\r\n\r\n", "not one of HTTP/1.1: 'SSH-2.0"),
-        (b"HTTP/1.1 200 OK\r\n" + b"a: b\r\n" * 20_000, "headers of more than 65536 bytes"),
+        (OK + b"content-length: -9\r\n\r\n{}", "invalid body length '-9'"),
+        (OK + b"transfer-encoding: chunked\r\n\r\nxyz\r\n", "invalid body length 'xyz'"),
+        (b"SSH-2.0-OpenSSH_9.2\r\n\r\n", "not HTTP/1.1: 'SSH-2.0"),
+        (b"HTTP/1.1 200 OK\r\n" + b"a: b\r\n" * 20_000, "headers exceed 65536 bytes"),
     ],
 )
 def test_what_is_no_answer_is_an_error(data: bytes, error: str) -> None:

@@ -1,4 +1,4 @@
-"""What a holder knows of its lock while the store does not answer."""
+"""Lock behaviour while the store is unreachable."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ LONG_LEASE = 3_600.0
 
 
 def silence(member: Member) -> None:
-    """Let a member take requests and never answer, as behind a cut network."""
+    """Make a member accept requests but never respond, as in a network partition."""
     os.kill(member.process.pid, signal.SIGSTOP)
 
 
 @pytest.fixture
 def near_the_end(monkeypatch: pytest.MonkeyPatch) -> Callable[[], None]:
-    """Sets the clock of locks to a moment at which no long lease of this test has ended."""
+    """Freezes the lock clock at a time when no long lease of this test has expired."""
     moment = time.monotonic() + 0.99 * LONG_LEASE
     return lambda: monkeypatch.setattr(locks, "time", SimpleNamespace(monotonic=lambda: moment))
 
@@ -63,7 +63,7 @@ def test_a_lock_that_was_lost_stays_so_when_the_store_answers_again(
     own_member: Member, caplog: pytest.LogCaptureFixture
 ) -> None:
     store = Store(own_member.endpoint)
-    said: Callable[[], bool] = lambda: "the lock leader is lost" in caplog.messages  # noqa: E731
+    said: Callable[[], bool] = lambda: "lock leader was lost" in caplog.messages  # noqa: E731
     with pytest.raises(LeaseLostError), store.lock("leader", lease=LEASE) as lock:  # noqa: PT012
         silence(own_member)
         until(said)

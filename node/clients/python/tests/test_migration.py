@@ -1,4 +1,4 @@
-"""Leaving Redis and SQLite, whose clients go on writing meanwhile."""
+"""Live migration from Redis and SQLite."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""How many tasks a worker claims ahead."""
+"""Adaptive prefetch."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ def test_short_tasks_are_claimed_ahead_and_long_ones_are_not(monkeypatch: pytest
     tasks: PrefetchBuffer[int] = PrefetchBuffer()
 
     def claim(slots: int, ended: int, seconds: float) -> int:
-        """End tasks in this time, claim what there is room for, and return how many that are."""
+        """Finish `ended` tasks in `seconds`, then claim and return the available capacity."""
         nonlocal now
         for _ in range(ended):
             tasks.ended()

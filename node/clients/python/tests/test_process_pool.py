@@ -1,4 +1,4 @@
-"""Tasks that are sent to a process before it can begin them."""
+"""Prefetching of tasks into handler processes."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ Start: TypeAlias = "Callable[[Handler, str], Execution]"
 
 
 def in_one_process(path: Path, steps: Callable[[Start], Awaitable[None]]) -> list[str]:
-    """Take these steps once a process gets tasks ahead. Return what its handlers have noted since."""
+    """Warm up a process until it prefetches, run the steps, and return what its handlers logged."""
 
     async def take() -> None:
         pool = ProcessPool(1)
@@ -78,7 +78,7 @@ def test_a_crash_fails_one_task_and_those_behind_it_run_in_another_process(
         runs = [start(notes.crash if number == place else notes.note, str(number)) for number in range(9)]
         failed = (await outcomes(runs))[place]
         assert isinstance(failed, Failure)
-        assert failed.error == "the process of the handler ended with exit code -9"
+        assert failed.error == "the handler process exited with code -9"
 
     noted = in_one_process(tmp_path / "notes", steps)
     assert noted == [str(number) for number in range(9) if number != place]

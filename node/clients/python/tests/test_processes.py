@@ -116,7 +116,7 @@ def work(task: Task) -> int:
 {TAIL}""")
     first = store.result(store.create("mail").id)
     assert store.result(store.create("mail").id) == first, "processes are used again"
-    with pytest.raises(TaskFailedError, match="the process of the handler ended with exit code -9"):
+    with pytest.raises(TaskFailedError, match="the handler process exited with code -9"):
         store.result(store.create("mail", "crash", attempts_max=1).id)
     hanging = store.create("mail", "hang", lease=LEASE).id
     until(lambda: "hanging" in worker.output.read_text())

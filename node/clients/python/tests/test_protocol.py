@@ -1,4 +1,4 @@
-"""The types of this package beside the store's own description of its messages."""
+"""Checks the package's types against the store's OpenAPI document."""
 
 from __future__ import annotations
 

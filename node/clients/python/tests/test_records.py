@@ -53,7 +53,7 @@ def test_a_record_changes_only_from_what_was_read(store: Store) -> None:
 
 def test_a_sum_stays_below_its_maximum(store: Store) -> None:
     assert [store.add("sms/ada é", maximum=2, ttl=60) for _ in range(2)] == [1, 2]
-    with pytest.raises(ConflictError, match="record sms/ada é would be greater than 2"):
+    with pytest.raises(ConflictError, match="record sms/ada é would exceed 2"):
         store.add("sms/ada é", maximum=2)
     assert store.add("sms/ada é", -5) == -3
 
@@ -120,7 +120,7 @@ def test_a_watch_for_asyncio(member: Member, namespace: str) -> None:
 def test_a_watch_begins_anew_when_the_store_has_forgotten_what_was_deleted(store: Store) -> None:
     store.put("settings/a", 1)
     watch = Watch(store, "settings/")
-    watch.after = Position("settings/", 1)  # Of an earlier life of the store.
+    watch.after = Position("settings/", 1)  # A position that the store has compacted.
     assert list(store.run(watch.newest())) == ["settings/a"]
     assert watch.after.revision > 1
 
@@ -161,7 +161,7 @@ def test_one_at_a_time_holds_a_lock(store: Store) -> None:
 
 
 def test_a_lost_lock_is_noticed_and_fences_its_holder(store: Store) -> None:
-    with pytest.raises(LeaseLostError, match="the lock leader was lost before its block ended"):  # noqa: PT012
+    with pytest.raises(LeaseLostError, match="lock leader was lost before its block ended"):  # noqa: PT012
         with store.lock("leader", lease=LEASE) as lock:
             store.put("leader", "me", lease=lock.lease)
             with pytest.raises(ConflictError):

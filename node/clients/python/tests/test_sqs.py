@@ -1,4 +1,4 @@
-"""Clients of SQS at a real store: boto3, and the suites with which moto and Kombu test such clients."""
+"""SQS clients against a real store: boto3, and the moto and Kombu suites."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Clients of SQS in four languages and Celery do their main job, and boto3 while a store loses its leader.
+"""Smoke tests of SQS clients in four languages and Celery, and boto3 during a failover.
 
 The programs in `sqs_clients` have no settings. They find the store in the variables that all SDKs read.
 """

@@ -91,7 +91,7 @@ def test_errors_have_the_reason_of_the_store(store: Store) -> None:
         store.create("mail", {1, 2})
     with pytest.raises(ValueError, match="not JSON compliant"):
         store.create("mail", float("nan"))
-    with pytest.raises(ValueError, match=r"UTF-8 lacks: .*\"id\": \"caf"):
+    with pytest.raises(ValueError, match=r"valid UTF-8: .*\"id\": \"caf"):
         store.create("mail", id=os.fsdecode(b"caf\xe9.txt"))
     for size in (2 << 20, 20 << 20):
         with pytest.raises(StoreError, match="TOO_LARGE"):
@@ -117,7 +117,7 @@ def test_a_batch_of_any_size_is_one_call(store: Store) -> None:
 
 def test_a_refused_item_of_a_batch_names_itself_and_stops_no_other(store: Store) -> None:
     store.create("mail", 1, id="taken")
-    with pytest.raises(BatchError, match=r"1 of 3 items were refused; the first: DUPLICATE") as rejected:
+    with pytest.raises(BatchError, match=r"1 of 3 items were rejected; first error: DUPLICATE") as rejected:
         store.create_many("mail", [1, NewTask(2, id="taken"), NewTask(3, id="last")])
     assert [isinstance(result, StoreError) for result in rejected.value.results] == [False, True, False]
     first, _, last = store.claim("mail", tasks_max=5)

@@ -1,4 +1,4 @@
-"""Labels, limits of time, progress and traces of tasks."""
+"""Labels, timeouts, expiration, progress and tracing."""
 
 from __future__ import annotations
 
@@ -164,7 +164,7 @@ def test_a_store_without_traces_gets_the_tasks_all_the_same(
     member: Member, namespace: str, status: int, reason: str, detail: str
 ) -> None:
     class Earlier(Store):
-        """`taskstore dev` begins at the highest level, so this refuses in place of an earlier store."""
+        """`taskstore dev` starts at the highest feature level, so this simulates an older store."""
 
         def _send(self, attempt: Attempt) -> Response | NoResponse:
             if any(name in (attempt.content or b"") for name in (b'"traceparent"', b'"labels"')):

@@ -104,7 +104,7 @@ def test_a_handler_chooses_what_becomes_of_a_failed_task(store: Store) -> None:
         ) as failed:
             store.result(odd)
         assert failed.value.task.error.startswith("ZeroDivisionError: ")
-        # The store refuses the large result alone, although others are settled at the same time.
+        # Only the oversized result is rejected, although others are settled in the same batch.
         with pytest.raises(TaskFailedError, match="TOO_LARGE"):
             store.result(store.create("mail", "large", attempts_max=1).id)
 

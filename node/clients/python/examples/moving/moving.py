@@ -1,8 +1,7 @@
-"""Moves the tables of an app from Redis or SQLite into the records of a store, while the app runs.
+"""Migrates an app's tables from Redis or SQLite to records, without downtime.
 
-1. The app calls `follow` after each write to its old tables.
-2. `copy_all` brings the rows that nobody has written since.
-3. When `differences` finds none, the app reads and writes the records alone.
+First the app calls `follow` after each write to its old tables. Then `copy_all` backfills the other rows.
+Once `differences` finds none, the app switches to the records.
 """
 
 from __future__ import annotations
@@ -21,14 +20,14 @@ if TYPE_CHECKING:
 
 
 class Row(NamedTuple):
-    """A row, and how many seconds are left of it. 0: it stays."""
+    """A row and its remaining TTL in seconds. 0 means no expiry."""
 
     value: Mapping[str, Any]
     left: float = 0
 
 
 class Tables(Protocol):
-    """Where the app has its rows until now."""
+    """The app's current storage."""
 
     def ids(self, table: str) -> Iterable[str]:
         """Return the ids of all rows."""
@@ -38,7 +37,7 @@ class Tables(Protocol):
 
 
 class RedisTables:
-    """Each row is JSON under the key `TABLE:ID`, and may have a time to live."""
+    """Each row is JSON under the key `TABLE:ID`, with an optional TTL."""
 
     def __init__(self, client: Redis) -> None:
         self._client = client
@@ -56,7 +55,7 @@ class RedisTables:
 
 
 class SqliteTables:
-    """Tables with the names of their id columns. A column `expires_at` has the Unix time of a row's end."""
+    """Maps tables to their id columns. An optional `expires_at` column holds a row's expiry in Unix time."""
 
     def __init__(self, database: sqlite3.Connection, tables: Mapping[str, str]) -> None:
         self._database = database
@@ -64,12 +63,12 @@ class SqliteTables:
 
     def ids(self, table: str) -> Iterable[str]:
         """Return the ids of all rows."""
-        found = self._database.execute(f"SELECT {self._tables[table]} FROM {table}")  # noqa: S608  Names of the app.
+        found = self._database.execute(f"SELECT {self._tables[table]} FROM {table}")  # noqa: S608  Trusted names.
         return [row_id for (row_id,) in found]
 
     def get(self, table: str, row_id: str) -> Row | None:
         """Return a row."""
-        query = f"SELECT * FROM {table} WHERE {self._tables[table]} = ?"  # noqa: S608  Names of the app.
+        query = f"SELECT * FROM {table} WHERE {self._tables[table]} = ?"  # noqa: S608  Trusted names.
         found = self._database.execute(query, (row_id,))
         values = found.fetchone()
         if values is None:
@@ -81,9 +80,9 @@ class SqliteTables:
 
 
 def follow(old: Tables, store: Store, table: str, row_id: str) -> None:
-    """Bring one row into the store as it is in the old tables.
+    """Copy one row's current value to the store.
 
-    Several processes may do this at the same time: each looks again after its write, so the newest row stays.
+    This is safe to run concurrently: each caller rereads the row after its write, so the latest value wins.
     """
     key = f"{table}/{row_id}"
     row = old.get(table, row_id)
@@ -98,13 +97,13 @@ def follow(old: Tables, store: Store, table: str, row_id: str) -> None:
 
 
 def copy_all(old: Tables, store: Store, table: str) -> None:
-    """Bring all rows of a table, and remove those that the old table has no more."""
+    """Copy all rows of a table, and delete the records of rows that no longer exist."""
     for row_id in {*old.ids(table), *_copied(store, table)}:
         follow(old, store, table, row_id)
 
 
 def differences(old: Tables, store: Store, table: str) -> list[str]:
-    """Return the ids of rows that are not the same in both. One that changes meanwhile may be among them."""
+    """Return the ids of rows that differ. A row that changes during the comparison may be included."""
     copied = _copied(store, table)
     rows = {row_id: old.get(table, row_id) for row_id in {*old.ids(table), *copied}}
     return sorted(row_id for row_id, row in rows.items() if (row and row.value) != copied.get(row_id))

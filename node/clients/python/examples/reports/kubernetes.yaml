@@ -1,4 +1,4 @@
-# The app beside the store `demo`, in the same namespace. Both parts run the same image.
+# Runs in the namespace of the store `demo`. Both Deployments use the same image.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -30,7 +30,7 @@ spec:
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
       volumes:
-        # The operator keeps this ConfigMap up to date, and the client reads the file again for each connection.
+        # The operator updates this ConfigMap, and the client reloads it for every connection.
         - name: taskstore-ca
           configMap: {name: demo-ca}
 ---

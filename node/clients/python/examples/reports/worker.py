@@ -1,4 +1,4 @@
-"""The worker: it adds up the sales of each customer. Processes use all processors."""
+"""The worker: sums the sales per customer, with one process per CPU."""
 
 import csv
 from collections import Counter
@@ -10,7 +10,7 @@ worker = Worker(processes=True)
 
 @worker.handler("reports")
 def add_up(task: Task) -> dict[str, int]:
-    """Return the sales of each customer. A second attempt at a broken file would fail, too."""
+    """Return the sales per customer. A malformed file is dead-lettered, since a retry would fail too."""
     sales: Counter[str] = Counter()
     for number, row in enumerate(csv.DictReader(task.payload["csv"].splitlines()), start=2):
         try:

@@ -1,4 +1,4 @@
-"""Errors of the store as exceptions. Each has the reason from the store's error table."""
+"""Exceptions. Each `StoreError` carries a reason from the store's error table."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ if TYPE_CHECKING:
 
 
 class StoreError(Exception):
-    """The store refused a request, or did not answer.
+    """The store rejected a request or did not respond.
 
-    `reason` is a word of the error table in docs/tasks.md, and `detail` says what is wrong. `facts` names the
-    field, bound or id at fault.
+    `reason` is a code from the error table in docs/tasks.md, `detail` is the message, and `facts` names the
+    field, limit or id concerned.
     """
 
     def __init__(self, reason: str, detail: str, facts: Mapping[str, object] | None = None) -> None:
@@ -29,33 +29,33 @@ class StoreError(Exception):
 
 
 class UnavailableError(StoreError):
-    """No member could serve the request in time. Nothing was done."""
+    """No member could serve the request before the deadline. It had no effect."""
 
 
 class OutcomeUnknownError(StoreError):
-    """The store did not answer in time. The request may have taken effect."""
+    """The store did not respond before the deadline. The request may have taken effect."""
 
 
 class LeaseLostError(StoreError):
-    """The lease is over, and its task or record went on without you. Nothing was done."""
+    """The lease has expired or was revoked. The request had no effect."""
 
 
 class TaskNotFoundError(StoreError):
-    """There is no such task. It may have been finished long ago."""
+    """The task does not exist, or its retention has ended."""
 
 
 class ScheduleNotFoundError(StoreError):
-    """There is no such schedule."""
+    """The schedule does not exist."""
 
 
 class DuplicateError(StoreError):
-    """The id belongs to a task with other content."""
+    """A task with this id but different content exists."""
 
 
 class ConflictError(StoreError):
-    """A write was not done: a record has changed, is leased by another holder, or its sum would be too great.
+    """A write failed: the record changed, has another lease holder, or a counter would exceed its maximum.
 
-    `found` holds the records that stood in the way. One that does not exist is left out.
+    `found` holds the conflicting records that exist.
     """
 
     def __init__(self, reason: str, detail: str, found: Sequence[Record] = ()) -> None:
@@ -64,17 +64,20 @@ class ConflictError(StoreError):
 
 
 class NotAllowedError(StoreError):
-    """No rule of the store allows the request, or the store does not know who asks. Nothing was done."""
+    """Authentication or authorization failed. The request had no effect."""
 
 
 class StoreFullError(StoreError):
-    """The store is full, or its disk is. It refuses new tasks only."""
+    """A create was rejected because the store, its disk or the queue is full.
+
+    If a queue limit was reached, `facts` has the `queue` and the `setting` (`max_length` or `max_bytes`).
+    """
 
 
 class BatchError(Exception):
-    """Some items of a batch were refused, and the others were done.
+    """Some items of a batch were rejected. The others succeeded.
 
-    `results` has the result of each item in order, or its `StoreError`.
+    `results` has each item's result or `StoreError`, in order.
     """
 
     def __init__(self, results: Sequence[Any]) -> None:
@@ -83,15 +86,15 @@ class BatchError(Exception):
 
     @property
     def errors(self) -> list[StoreError]:
-        """The errors alone."""
+        """The errors among the results."""
         return [result for result in self.results if isinstance(result, StoreError)]
 
     def __str__(self) -> str:
-        return f"{len(self.errors)} of {len(self.results)} items were refused; the first: {self.errors[0]}"
+        return f"{len(self.errors)} of {len(self.results)} items were rejected; first error: {self.errors[0]}"
 
 
 class TaskFailedError(Exception):
-    """The task was given up, so it has no result. `task` is as it ended."""
+    """The task was discarded (dead-lettered) or cancelled, so it has no result. `task` is its final state."""
 
     def __init__(self, task: Task) -> None:
         super().__init__(task)

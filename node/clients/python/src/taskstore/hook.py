@@ -1,7 +1,7 @@
-"""Teaches Celery the URLs of stores as soon as the package is installed, so an app only changes its URL.
+"""Registers the `taskstore` broker URL scheme with Celery when the package is installed.
 
-Kombu, the messaging library of Celery, has a fixed table of brokers. Of installed packages it loads only
-entry points that name serializers. So this one adds the missing row to the table, and names no serializer.
+Kombu has no entry point for transports, but it does load serializer entry points. So this module poses as
+one, adds the transport alias on import, and registers no serializer.
 """
 
 from kombu.transport import TRANSPORT_ALIASES

@@ -1,4 +1,4 @@
-"""Tasks as the store shows them, and how work on them ends."""
+"""Tasks, and the outcomes that settle them."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ FINISHED = frozenset({"COMPLETED", "DISCARDED", "CANCELLED"})
 
 
 class NewTask:
-    """A task to create. Its id is made here, so the store takes it once however often it is sent."""
+    """A task to create. Its id is generated here, which makes retries idempotent."""
 
     def __init__(self, payload: object = None, **options: Unpack[TaskOptions]) -> None:
         data = encode(payload)
@@ -31,7 +31,7 @@ class NewTask:
         self.parent = options.get("parent", "")
         self.has_start = "start" in options
         self.size = len(data)
-        # Only what is given is sent: a store of an earlier version refuses fields that it does not know.
+        # Send only the given options, because older stores reject unknown fields.
         self.body: dict[str, object] = {
             "content_type": JSON_TYPE if is_json else "",
             **current_trace_fields(),
@@ -42,7 +42,7 @@ class NewTask:
 
 
 class Created(NamedTuple):
-    """The answer to a create. `existed` is true if the same task was there before."""
+    """The result of a create. `existed` is true if the same task already existed."""
 
     id: str
     revision: int
@@ -50,15 +50,16 @@ class Created(NamedTuple):
 
     @classmethod
     def read(cls, body: Mapping[str, Any]) -> Created:
-        """Read the JSON form of the answer."""
+        """Parse a create response."""
         return cls(body["id"], int(body["revision"]), body["existed"])
 
 
 @dataclass(slots=True, kw_only=True)
 class Task(TaskFields):
-    """A task. Payload and result are there after a claim, and when they were asked for.
+    """A task. Payload and result are present after a claim, or when requested.
 
-    After a claim, `lease` is what was left when the store answered. A handler may set `progress`, to 4 KiB.
+    After a claim, `lease` is the time remaining on the lease. A handler may set `progress` (up to 4 KiB) as a
+    checkpoint for the next attempt.
     """
 
     id: str
@@ -66,38 +67,38 @@ class Task(TaskFields):
     namespace: str = "default"
     state: str = "RUNNING"
     cancelled: bool = field(default=False, compare=False)
-    """True as soon as the work of the handler is in vain, because its lease has ended or the worker stops."""
+    """True once the handler should stop, because the lease is lost or the worker is shutting down."""
 
     @property
     def lease_body(self) -> dict[str, object]:
-        """The JSON form of the lease."""
+        """The request fields that identify the lease."""
         return {"id": self.id, "lease_token": str(self.lease_token)}
 
     @property
     def is_finished(self) -> bool:
-        """Whether nobody will work on the task any more."""
+        """Whether the task is in a terminal state."""
         return self.state in FINISHED
 
 
 class Complete:
-    """The task is done. The result is a JSON value or bytes, 64 KiB at most."""
+    """The task succeeded. The result is a JSON value or bytes, up to 64 KiB."""
 
     def __init__(self, result: object = None) -> None:
         self.result = encode(result)
         self.size = len(self.result)
 
     def settle(self, lease: dict[str, object]) -> dict[str, object]:
-        """Return the item for a batch."""
+        """Return this outcome as an item of a settle batch."""
         return {"complete": {**lease, "result": to_base64(self.result)}}
 
 
 class Failure(Exception):  # noqa: N818
-    """The attempt failed. A handler raises it to choose what comes next; any other exception fails, too.
+    """The attempt failed. Any exception fails an attempt; raise this one to control the retry.
 
-    `retry_after` replaces the back-off of the store. With `discard` there is no further attempt.
+    `retry_after` overrides the backoff. `discard` dead-letters the task without further attempts.
     """
 
-    # These defaults also serve a derived class that does not call `__init__`.
+    # Defaults for subclasses that do not call `__init__`.
     error = ""
     retry_after: Seconds | None = None
     discard = False
@@ -112,12 +113,12 @@ class Failure(Exception):  # noqa: N818
         self._wait = None if retry_after is None else milliseconds(retry_after)
 
     def settle(self, lease: dict[str, object]) -> dict[str, object]:
-        """Return the item for a batch."""
+        """Return this outcome as an item of a settle batch."""
         return {"fail": {**lease, "error": self.error, "retry_after_ms": self._wait, "discard": self.discard}}
 
 
 class Release(Exception):  # noqa: N818
-    """The task is given back, to wait for `delay`. A handler may raise it; it counts as no attempt."""
+    """Return the task to its queue after `delay`, without using an attempt. A handler may raise it."""
 
     size = 0
     delay: Seconds = 0
@@ -128,7 +129,7 @@ class Release(Exception):  # noqa: N818
         self._wait = milliseconds(delay) or None
 
     def settle(self, lease: dict[str, object]) -> dict[str, object]:
-        """Return the item for a batch."""
+        """Return this outcome as an item of a settle batch."""
         return {"release": {**lease, "delay_ms": self._wait}}
 
 

@@ -1,4 +1,4 @@
-"""TaskStore as the broker and result backend of Celery.
+"""TaskStore as a Celery broker and result backend.
 
 ```python
 from celery import Celery
@@ -7,8 +7,7 @@ url = "taskstore+https://demo.shop.svc:7400"
 app = Celery("shop", broker=url, backend=url)
 ```
 
-Celery knows these addresses as soon as this package is installed. Programs that use Kombu alone import this
-module.
+Installing the package registers these URLs with Celery. Applications that use only Kombu import this module.
 """
 
 from celery.app.backends import BACKEND_ALIASES
@@ -20,5 +19,5 @@ from .transport import Transport
 
 __all__ = ["Backend", "Transport"]
 
-# Celery looks for the first word of a URL in this table. A package that runs from its source needs the entry.
+# Celery resolves URL schemes in this table. The entry point is missing when running from source.
 BACKEND_ALIASES["taskstore"] = f"{__name__}:Backend"

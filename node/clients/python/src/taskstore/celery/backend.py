@@ -1,4 +1,4 @@
-"""The result backend: results are records that end by themselves."""
+"""The result backend. Results are records with a TTL."""
 
 from __future__ import annotations
 
@@ -25,15 +25,15 @@ if TYPE_CHECKING:
     from taskstore.client.store import Store
 
 WAIT_SECONDS = 1.0
-"""How long one request waits for a change. In between, Celery looks whether an earlier task has failed."""
+"""Long-poll time. Between polls, Celery checks whether a parent task has failed."""
 CHORD_SECONDS = 30 * 86_400
-"""How long a chord may take, unless `result_chord_expires` says so. Its records go when it ends."""
+"""Default for `result_chord_expires`. A chord's records are deleted when it ends."""
 CHUNK_BYTES = 256 << 10
-"""What a record holds. A saved group takes several: each full one is followed by another."""
+"""The size limit of a record. A saved group spans several; a full chunk is always followed by another."""
 
 
 class Backend(KeyValueStoreBackend):
-    """Keeps results, groups and the counters of chords."""
+    """Stores results, groups and chord counters."""
 
     key_t = staticmethod(bytes_to_str)
     implements_incr = True
@@ -47,11 +47,11 @@ class Backend(KeyValueStoreBackend):
 
     @property
     def client(self) -> Store:
-        """The client that all threads share."""
+        """The client, shared by all threads."""
         return store(self._address)
 
     def exception_safe_to_retry(self, exc: BaseException) -> bool:
-        """Tell whether `result_backend_always_retry` may repeat an operation."""
+        """Return whether `result_backend_always_retry` may retry an operation."""
         return isinstance(exc, UnavailableError | OutcomeUnknownError)
 
     def get(self, key: str) -> bytes | None:
@@ -69,23 +69,23 @@ class Backend(KeyValueStoreBackend):
         return [found.get(key) for key in keys]
 
     def set(self, key: str, value: str | bytes) -> None:
-        """Set a value, which ends after `result_expires`."""
+        """Set a value that expires after `result_expires`."""
         self._set(key, ensure_bytes(value), self.expires)
 
     def _set(self, key: str, value: bytes, seconds: float | None) -> None:
         if not key.startswith(self.group_keyprefix):
             self._put(key, value, seconds)
             return
-        # Readers begin with the first piece, so it comes last.
+        # Readers start at the first chunk, so write it last.
         for number in reversed(range(len(value) // CHUNK_BYTES + 1)):
             self._put(
                 _chunk_key(key, number), value[number * CHUNK_BYTES : (number + 1) * CHUNK_BYTES], seconds
             )
 
     def _set_with_state(self, key: str, value: str | bytes, state: str) -> None:
-        """Set the state of a task, unless it has succeeded.
+        """Set a task's state, unless it has already succeeded.
 
-        A retry can be done before the process of the attempt before it has noted that there is one.
+        A retry can finish before the previous attempt has recorded its RETRY state.
         """
         if state == SUCCESS:
             self.set(key, value)
@@ -99,21 +99,21 @@ class Backend(KeyValueStoreBackend):
             is_set = self._put(key, ensure_bytes(value), self.expires, unchanged)
 
     def _put(self, key: str, value: bytes, seconds: float | None, *when: Unchanged) -> bool:
-        """Set a value if the record is unchanged. Return whether that was so."""
+        """Set a value if the conditions hold, and return whether they did."""
         try:
             written = self.client.write(Put(key, value, seconds or 0), when=when)
         except (UnavailableError, OutcomeUnknownError):
             raise
         except StoreError as error:
-            message = f"the store refuses the result: {error}"
+            message = f"the store rejected the result: {error}"
             raise BackendStoreError(message) from error
         if any(record.lease_token for record in written.found):
-            message = f"the record {key} is leased by another program"
+            message = f"record {key} is leased by another client"
             raise BackendStoreError(message)
         return written.done
 
     def delete(self, key: str) -> None:
-        """Forget a value. Celery ends a chord by that, and its results then stay as long as others."""
+        """Delete a value. Celery ends a chord this way, and its results then get the normal expiry."""
         if key.startswith(self.chord_keyprefix):
             parts = self._chord(key).close(self.expires or CHORD_SECONDS)
             if self.expires:
@@ -133,7 +133,7 @@ class Backend(KeyValueStoreBackend):
         return Chord(self.client, key, self._chord_seconds)
 
     def _apply_chord_incr(self, header_result_args: Sequence[Any], body: Any, **_: Any) -> None:  # noqa: ARG002
-        """Note the parts of a chord before they are sent."""
+        """Save a chord's header before it is sent."""
         self.ensure_chords_allowed()
         header = self.app.GroupResult(*header_result_args)
         self._chord(self.get_key_for_chord(header.id)).open()
@@ -141,18 +141,18 @@ class Backend(KeyValueStoreBackend):
         self._set(self.get_key_for_group(header.id), saved, self._chord_seconds)
 
     def set_chord_size(self, group_id: str, chord_size: int) -> None:
-        """Note how many parts a chord has."""
+        """Record the number of header tasks."""
         self._chord(self.get_key_for_chord(group_id)).set_size(chord_size)
 
     def on_chord_part_return(self, request: Any, state: str, result: Any, **kwargs: Any) -> None:
-        """Count a finished part of a chord, and start the body after the last one.
+        """Count a finished header task, and send the body after the last one.
 
-        A part whose worker dies now is done again. It counts once, and starts the body if it is the last one.
+        If the worker dies here, the task is redelivered. It counts only once, and still sends the body.
         """
         if not request.group or not request.chord:
             return
         chord = self._chord(self.get_key_for_chord(request.group))
-        # The last part needs all results, so they stay as long as the chord.
+        # The body needs all results, so keep them as long as the chord.
         found = values(self.client, [self.get_key_for_task(request.id)] if self.expires else [])
         if chord.count(request.id, *(Put(key, value, chord.seconds) for key, value in found.items())):
             request.chord["chord_size"] = 0
@@ -160,7 +160,7 @@ class Backend(KeyValueStoreBackend):
             chord.end_with(send_body, self._address.lease)
 
     def incr(self, key: str) -> int:  # noqa: ARG002
-        """Return the counter. Celery asks for it only after the last part."""
+        """Return the chord counter. Celery reads it only after the last header task."""
         return 0
 
     def wait_for(
@@ -171,14 +171,14 @@ class Backend(KeyValueStoreBackend):
         no_ack: bool = True,  # noqa: ARG002, FBT001, FBT002
         on_interval: Callable[[], object] | None = None,
     ) -> dict[str, Any]:
-        """Return the result of a task as soon as there is one. The store tells when the record changes."""
+        """Wait for a task's result by watching its record."""
         self._ensure_not_eager()
         end = float("inf") if timeout is None else time.monotonic() + timeout
         after = self.client.position(self.get_key_for_task(task_id))
         while True:
             meta: dict[str, Any] = self.get_task_meta(task_id)
             if on_interval and meta["status"] != SUCCESS:
-                on_interval()  # Raises the error of an earlier task, which is the cause of a failure here.
+                on_interval()  # Raises the error of a failed parent task.
             if meta["status"] in READY_STATES:
                 return meta
             left = end - time.monotonic()
@@ -189,5 +189,4 @@ class Backend(KeyValueStoreBackend):
 
 
 def _chunk_key(key: str, number: int) -> str:
-    """Return the key of a piece of a value."""
     return f"{key}/{number}" if number else key

@@ -1,7 +1,7 @@
-"""Which queues get the messages of an exchange. Bindings are records, so all processes see the same ones.
+"""Exchange bindings, stored as records so that all processes share them.
 
-A queue with an expiry, such as the mailbox of a worker or of `celery inspect`, is in use for as long as its
-consumer says so. After that, the next process that publishes to the exchange removes it with its messages.
+The consumer of an expiring queue, such as a worker's mailbox, keeps renewing its binding. Once that stops,
+the next publisher to the exchange deletes the binding and the queue's messages.
 """
 
 from __future__ import annotations
@@ -18,29 +18,29 @@ if TYPE_CHECKING:
 
 PREFIX = "celery/bindings/"
 EXPIRY_SECONDS_MIN = 120.0
-"""The shortest expiry, as clocks of machines differ."""
+"""Lower limit that allows for clock skew."""
 KEY_HASH_CHARACTERS = 32
 
 
 class Binding(NamedTuple):
-    """A queue gets the messages of an exchange that have this routing key."""
+    """Routes an exchange's messages with this routing key to a queue."""
 
     exchange: str
     routing_key: str
     queue: str
     used_until: float | None = None
-    """Unix time at which nobody uses the queue any more. None: it stays."""
+    """Unix time at which the queue expires, or None if it never does."""
 
     @property
     def key(self) -> str:
-        """The key of the record. It is the same for all processes that declare the binding."""
+        """The record key, which is the same in every process that declares the binding."""
         identity = json.dumps([self.exchange, self.routing_key, self.queue])
         digest = hashlib.sha256(identity.encode()).hexdigest()
         return prefix_of(self.exchange) + digest[:KEY_HASH_CHARACTERS]
 
     @classmethod
     def read(cls, record: Record) -> Binding:
-        """Read a record."""
+        """Parse a record."""
         return cls(**record.json)
 
     @property
@@ -50,23 +50,23 @@ class Binding(NamedTuple):
 
 
 def prefix_of(exchange: str) -> str:
-    """Return how the keys of an exchange begin. Long names with the same start share a prefix."""
+    """Return the key prefix of an exchange. Long names are truncated, so they may share a prefix."""
     return f"{PREFIX}{quote(exchange, safe='')[:200]}/"
 
 
 def bindings(store: Store, exchange: str) -> list[Binding]:
-    """Return all bindings of an exchange, also those that are over."""
+    """Return all bindings of an exchange, including expired ones."""
     found = map(Binding.read, store.records(prefix_of(exchange), limit=None))
     return [binding for binding in found if binding.exchange == exchange]
 
 
 def bind(store: Store, binding: Binding) -> None:
-    """Add a binding, or note that its queue is still in use."""
+    """Add or renew a binding."""
     if binding.used_until is None and store.record(binding.key):
-        return  # Each process declares its queues, and a read costs less than a write.
+        return  # Every process declares its queues, and a read is cheaper than a write.
     store.put(binding.key, binding._asdict())
 
 
 def expiry(seconds: float) -> float:
-    """Return the time until which a queue is in use from now on."""
+    """Return the expiry time of a queue that is renewed now."""
     return time.time() + max(seconds, EXPIRY_SECONDS_MIN)

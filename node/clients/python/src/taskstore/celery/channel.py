@@ -1,4 +1,4 @@
-"""A channel: publishes messages as tasks of the store, and consumes them with an inbox of its own."""
+"""A Kombu channel: publishes messages as tasks, and receives them through a `Consumer`."""
 
 from __future__ import annotations
 
@@ -28,13 +28,13 @@ if TYPE_CHECKING:
     from .transport import Transport
 
 WAITING = ("AVAILABLE", "SCHEDULED", "RETRYABLE")
-"""States of tasks that no worker has."""
+"""The states that Celery counts as queued."""
 CELERY_ID_BYTES_MAX = 90
-"""Longer ids of Celery leave no room for the part that makes them unique."""
+"""Leaves room in the task id for a unique suffix."""
 
 
 class Subscription(NamedTuple):
-    """A consumer of a queue."""
+    """A callback subscribed to a queue."""
 
     queue: str
     no_ack: bool
@@ -46,7 +46,7 @@ class Channel(virtual.Channel):
 
     supports_fanout = True
     highest_first = False
-    """Whether priority 9 comes first, as with RabbitMQ, and not 0, as with Redis."""
+    """If true, priority 9 is highest, as with RabbitMQ. Otherwise 0 is, as with Redis."""
     from_transport_options = (*virtual.Channel.from_transport_options, "highest_first")
 
     def __init__(self, connection: Transport, **kwargs: Any) -> None:
@@ -61,7 +61,7 @@ class Channel(virtual.Channel):
 
     @property
     def consumer(self) -> Consumer:
-        """The tasks that this channel has. Producers need none."""
+        """The channel's consumer. It is created on first use, because producers need none."""
         if self._consumer is None:
             self._consumer = Consumer(self._transport.address, socket.gethostname(), self._on_tasks)
             self._consumer.limit(self._prefetch)
@@ -73,7 +73,7 @@ class Channel(virtual.Channel):
     # Exchanges and queues.
 
     def prepare_queue_arguments(self, arguments: dict[str, Any], **kwargs: Any) -> Any:
-        """Name the options of a queue as RabbitMQ does."""
+        """Translate queue options to RabbitMQ's argument names."""
         return to_rabbitmq_queue_arguments(arguments, **kwargs)
 
     def _new_queue(self, queue: str, *, arguments: dict[str, Any] | None = None, **_: object) -> None:
@@ -84,7 +84,7 @@ class Channel(virtual.Channel):
     def _queue_bind(self, exchange: str, routing_key: str, _pattern: str | None, queue: str) -> None:
         seconds = self._expiries.get(queue)
         binding = Binding(exchange, routing_key or "", queue, expiry(seconds) if seconds else None)
-        # Celery sends straight to a queue that it has made up from a name, so producers need no records.
+        # Celery publishes directly to auto-created queues, so producers need no record access.
         with ignore_permission_denied() if exchange == routing_key == queue else nullcontext():
             bind(self._store, binding)
         if seconds:
@@ -121,7 +121,7 @@ class Channel(virtual.Channel):
         self._empty(queue)
 
     def _empty(self, queue: str) -> None:
-        """Remove the messages of a queue that goes. Without the right to delete them, acknowledge them."""
+        """Purge a queue. Without permission to delete tasks, claim and complete them instead."""
         with ignore_permission_denied():
             self._purge(queue)
             return
@@ -129,7 +129,7 @@ class Channel(virtual.Channel):
             self._store.settle([(task, Complete()) for task in tasks])
 
     def _size(self, queue: str) -> int:
-        """Return 0 to those who may not count, because Kombu asks whenever a queue is declared."""
+        """Return 0 without the `Read` permission, because Kombu calls this on every queue declaration."""
         with ignore_permission_denied():
             return self._waiting(queue)
         return 0
@@ -144,11 +144,11 @@ class Channel(virtual.Channel):
     # Publishing.
 
     def encode_body(self, body: Any, encoding: str | None = None) -> Any:
-        """Leave a text as it is, so that people can read it in the store."""
+        """Keep a text body unencoded, so that it is readable in the web UI and CLI."""
         return (body, "utf-8") if isinstance(body, str) else super().encode_body(body, encoding)
 
     def _next_delivery_tag(self) -> str:
-        """Return no tag yet. A message gets one for each delivery."""
+        """Return an empty tag. Tags are assigned on delivery."""
         return ""
 
     def _put(self, queue: str, message: dict[str, Any], **_: object) -> None:
@@ -174,7 +174,7 @@ class Channel(virtual.Channel):
     # Consuming.
 
     def basic_qos(self, prefetch_size: int = 0, prefetch_count: int = 0, *_: object, **__: object) -> None:  # noqa: ARG002
-        """Limit the messages that are delivered and not acknowledged. 0 stands for no limit."""
+        """Limit the number of unacknowledged messages. 0 means unlimited."""
         self._prefetch = prefetch_count
         if self._consumer is not None:
             self._consumer.limit(prefetch_count)
@@ -187,12 +187,12 @@ class Channel(virtual.Channel):
         consumer_tag: str,
         **_: object,
     ) -> None:
-        """Give the messages of a queue to a function."""
+        """Subscribe a callback to a queue."""
         self._subscriptions[consumer_tag] = Subscription(queue, no_ack, callback)
         self._consume()
 
     def basic_cancel(self, consumer_tag: str) -> None:
-        """End a consumer."""
+        """Cancel a subscription."""
         if self._subscriptions.pop(consumer_tag, None):
             self._consume()
 
@@ -200,7 +200,7 @@ class Channel(virtual.Channel):
         self.consumer.consume(dict.fromkeys(to_queue_name(one.queue) for one in self._subscriptions.values()))
 
     def deliver(self, task: Task) -> None:
-        """Give a task to the consumer of its queue."""
+        """Pass a task to the callback subscribed to its queue."""
         for subscription in self._subscriptions.values():
             if to_queue_name(subscription.queue) == task.queue:
                 message = self._message(task, no_ack=subscription.no_ack)
@@ -223,7 +223,7 @@ class Channel(virtual.Channel):
                 raw["properties"]["delivery_info"]["redelivered"] = True
             message = self.Message(raw, channel=self)
         except (TypeError, KeyError, ValueError) as error:
-            self.consumer.discard(tag, f"the payload is no message of Celery: {error!r}")
+            self.consumer.discard(tag, f"the payload is not a Celery message: {error!r}")
             return None
         if no_ack:
             self.consumer.complete(tag)
@@ -232,11 +232,11 @@ class Channel(virtual.Channel):
         return message
 
     def basic_ack(self, delivery_tag: str, multiple: bool = False) -> None:  # noqa: ARG002, FBT001, FBT002
-        """Finish a message."""
+        """Complete the message's task."""
         self.consumer.complete(delivery_tag)
 
     def basic_reject(self, delivery_tag: str, requeue: bool = False) -> None:  # noqa: FBT001, FBT002
-        """Finish a message, or put it back, marked as one that was delivered before."""
+        """Dead-letter a message, or requeue it marked as redelivered."""
         message = self._unsettled.get(delivery_tag)
         if not requeue:
             self.consumer.discard(delivery_tag, "the consumer rejected the message")
@@ -248,11 +248,11 @@ class Channel(virtual.Channel):
             self.consumer.replace(delivery_tag, NewTask(requeued, **self._options(requeued)))
 
     def basic_recover(self, requeue: bool = False) -> None:  # noqa: ARG002, FBT001, FBT002
-        """Give all messages back."""
+        """Release all unacknowledged messages."""
         self.consumer.release_all()
 
     def close(self) -> None:
-        """Give back what was not acknowledged."""
+        """Close the channel and release unacknowledged messages."""
         if not self.closed:
             self._subscriptions.clear()
             if self._consumer is not None:
@@ -260,7 +260,7 @@ class Channel(virtual.Channel):
         super().close()
 
     def abandon(self) -> None:
-        """Leave a broken connection. Tasks that run go on, and are acknowledged later."""
+        """Detach from a broken connection. Running tasks continue and are acknowledged later."""
         self.closed = True
         self._subscriptions.clear()
         if self._consumer is not None:
@@ -274,17 +274,17 @@ def _printable(text: object, bytes_max: int) -> str:
 
 
 def _task_id(celery_id: object) -> str:
-    """Return an id that begins with that of Celery, which a retry shares with its first message."""
+    """Return a unique id that starts with Celery's id, which all retries of a task share."""
     readable = _printable(celery_id, CELERY_ID_BYTES_MAX)
     return f"{readable}/{new_id()}" if readable else new_id()
 
 
 def _not_before(eta: object) -> datetime | None:
-    """Return the time before which the worker should not get the task. Celery writes it in UTC by default."""
+    """Parse an ETA. Celery uses UTC by default."""
     if not isinstance(eta, str):
         return None
     try:
         start = datetime.fromisoformat(eta.replace("Z", "+00:00"))
-    except ValueError:  # The worker says what is wrong with the task.
+    except ValueError:  # The Celery worker reports the invalid ETA.
         return None
     return start if start.tzinfo else start.replace(tzinfo=timezone.utc)

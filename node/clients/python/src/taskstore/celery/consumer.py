@@ -1,6 +1,6 @@
-"""What one channel gets from the store: claimed, kept leased and settled in the background.
+"""Claims, renews and settles a channel's tasks in the background.
 
-All state belongs to the event loop of the background. Any thread may call the methods without `async`.
+All state belongs to the background event loop. The public methods are safe to call from any thread.
 """
 
 from __future__ import annotations
@@ -33,21 +33,21 @@ T = TypeVar("T")
 log = logging.getLogger("taskstore")
 
 WAIT_SECONDS = 20.0
-"""How long one claim waits for a task."""
+"""Long-poll time of a claim."""
 ROTATE_SECONDS = 0.5
-"""How long a claim waits where claims take turns, because there are more queues than one may name."""
+"""Long-poll time when there are more queues than one claim can name, so that claims rotate through them."""
 TASKS_MAX = 100
-"""Tasks of one claim for a consumer without a prefetch limit."""
+"""Batch size without a prefetch limit."""
 POLL_SECONDS = 0.25
-"""How often the inbox looks for tasks that wait for too long."""
+"""How often to check for overdue prefetched tasks."""
 LAST_CLAIM_SECONDS = 3.0
-"""How long a consumer that ends asks for what its last claim got."""
+"""How long a stopping consumer tries to recover the tasks of its last claim."""
 CLOSE_SECONDS = 10.0
-"""How long a close may take to give tasks back. After that, their leases have to run out."""
+"""How long `close` tries to release tasks. After that, their leases are left to expire."""
 
 
 class Claim(NamedTuple):
-    """A request for tasks. Sent again, it gets the same ones."""
+    """An idempotent claim request: a retry returns the same tasks."""
 
     id: str
     queues: list[str]
@@ -68,7 +68,7 @@ class Consumer:
         self._limit = 0
         self._held: dict[str, Task] = {}
         self._buffer: PrefetchBuffer[Task] = PrefetchBuffer()
-        """The claimed tasks that the consumer does not have yet, because of its prefetch limit."""
+        """Claimed tasks held back by Celery's prefetch limit."""
         self._releasing: asyncio.Task[None] | None = None
         self._is_used: Callable[[str], bool] | None = None
         self._settler = Settler(self._store)
@@ -77,7 +77,7 @@ class Consumer:
         self._heartbeat_task: asyncio.Task[None] | None = None
         self._has_capacity = asyncio.Event()
 
-    # Calls from other threads. In a forked process they do nothing, because the tasks are the parent's.
+    # Called from other threads. These do nothing in a forked process, as the tasks belong to the parent.
 
     def _run(self, work: Coroutine[Any, Any, T], seconds: float | None = None) -> T | None:
         if self._process != os.getpid():
@@ -86,58 +86,60 @@ class Consumer:
         return asyncio.run_coroutine_threadsafe(work, self._loop).result(seconds)
 
     def consume(self, queues: Iterable[str]) -> None:
-        """Claim tasks of these queues from now on, and of no others."""
+        """Replace the set of queues to claim from."""
         self._run(self._consume(list(queues)))
 
     def limit(self, count: int) -> None:
-        """Limit the tasks that are held at a time. 0 stands for no limit."""
+        """Limit the number of unacknowledged tasks. 0 means unlimited."""
         self._limit = count
         self._call_soon(self._has_capacity.set)
 
     def take(self, queue: str) -> Task | None:
-        """Claim one task, if there is one now."""
+        """Claim one task without waiting."""
         return self._run(self._take(queue))
 
     def complete(self, tag: str) -> None:
-        """Finish a task, without waiting for the store."""
+        """Complete a task without waiting for the store."""
         self._call_soon(lambda: self._settle(tag, Complete()))
 
     def discard(self, tag: str, error: str) -> None:
-        """Discard a task that no consumer can read."""
+        """Dead-letter a task without waiting for the store."""
         self._call_soon(lambda: self._settle(tag, Failure(error, discard=True)))
 
     def release(self, tag: str) -> None:
-        """Give back a task that nobody has seen."""
+        """Release a task that was never delivered."""
         self._run(self._release([tag]))
 
     def replace(self, tag: str, task: NewTask) -> None:
-        """Finish a task and create another one in its queue, or neither."""
+        """Atomically complete a task and create another in its queue."""
         self._run(self._replace(tag, task))
 
     def release_all(self) -> None:
-        """Give all tasks back."""
+        """Release all tasks."""
         self._run(self._release(None))
 
     def abandon(self, is_used: Callable[[str], bool]) -> None:
-        """Claim nothing more, and hold only tasks whose messages are still in use.
+        """Stop claiming, and hold only the tasks whose messages are still in use.
 
-        Celery drops a broken connection, but goes on with the tasks that run.
+        Celery drops a broken connection but continues its running tasks.
         """
         self._is_used = is_used
         self._call_soon(lambda: asyncio.ensure_future(self._abandon()))
 
     def close(self) -> None:
-        """Send the last outcomes, and give all other tasks back."""
+        """Flush pending outcomes, and release all other tasks."""
         try:
             self._run(self._close(), CLOSE_SECONDS)
         except (StoreError, StillRunningError) as error:
-            log.warning("tasks could not be given back, and wait for the end of their leases: %r", error)
+            log.warning(
+                "failed to release tasks; they will be redelivered when their leases expire: %r", error
+            )
 
     def _call_soon(self, step: Callable[[], object]) -> None:
         if self._process == os.getpid():
             self._loop.call_soon_threadsafe(step)
 
-    # Below, everything runs in the background.
+    # Everything below runs on the background event loop.
 
     async def _consume(self, queues: list[str]) -> None:
         if self._claiming is not None:
@@ -151,7 +153,7 @@ class Consumer:
             self._claiming = asyncio.create_task(self._claim_all())
 
     async def _release_last_claim(self) -> None:
-        """Release what the store may have given to a claim that nobody waits for any more."""
+        """Release any tasks that the store assigned to the cancelled claim."""
         claim, self._open_claim = self._open_claim, None
         if claim is None:
             return
@@ -159,7 +161,7 @@ class Consumer:
             tasks = await asyncio.wait_for(self._claim(claim, wait=0), LAST_CLAIM_SECONDS)
             await self._store.settle([(task, Release()) for task in tasks])
         except (StoreError, BatchError, asyncio.TimeoutError) as error:
-            log.warning("a claim could not be ended: %r", error)
+            log.warning("failed to release the tasks of a cancelled claim: %r", error)
 
     async def _claim(self, claim: Claim, wait: float) -> list[Task]:
         return await self._store.claim(
@@ -172,7 +174,7 @@ class Consumer:
         )
 
     async def _claim_all(self) -> None:
-        """Claim as many tasks as there is room for, again and again."""
+        """Keep claiming tasks up to the prefetch limit."""
         while True:
             capacity = self._buffer.capacity(self._free())
             if not capacity:
@@ -188,12 +190,12 @@ class Consumer:
             try:
                 tasks = await self._claim(claim, wait)
             except StoreError as error:
-                # The same claim, sent again, gets what it may have got already.
-                log.warning("no tasks could be claimed: %s", error)
+                # The retry reuses the claim id, so it recovers tasks from a lost response.
+                log.warning("failed to claim tasks: %s", error)
                 await asyncio.sleep(RETRY_SECONDS)
                 continue
             self._open_claim = None
-            # The store takes tasks of the first queue that has any, so each is the first one in turn.
+            # The store serves the first queue that has tasks, so rotate for fairness.
             self._queues.rotate(-1 if wait == WAIT_SECONDS else -CLAIM_QUEUES_MAX)
             for task in tasks:
                 self._hold(task)
@@ -201,7 +203,7 @@ class Consumer:
             self._deliver()
 
     def _free(self) -> int:
-        """Return how many more tasks the consumer may have."""
+        """Return how many more tasks Celery may receive."""
         if not self._limit:
             return TASKS_MAX
         return self._limit - len(self._held) + len(self._buffer)
@@ -214,7 +216,7 @@ class Consumer:
             self._releasing = asyncio.create_task(self._release_overdue())
 
     async def _release_overdue(self) -> None:
-        """Release the tasks that have waited for too long: the consumer has others that take long."""
+        """Release prefetched tasks that are stuck behind slow ones."""
         while self._buffer:
             await asyncio.sleep(POLL_SECONDS)
             for task in self._buffer.overdue(time.monotonic()):
@@ -242,7 +244,7 @@ class Consumer:
         return task
 
     async def _heartbeat(self) -> None:
-        """Extend all leases after each third of their length."""
+        """Renew all leases after each third of their duration."""
         while self._held:
             await asyncio.sleep(self._lease / 3)
             if self._is_used is not None:
@@ -253,9 +255,9 @@ class Consumer:
             except BatchError as error:
                 for (tag, task), result in zip(held.items(), error.results, strict=True):
                     if isinstance(result, LEASE_LOST_ERRORS) and self._drop(tag):
-                        log.warning("the lease of task %s is lost, so another worker may do it, too", task.id)
+                        log.warning("task %s: lease lost; another worker may also run it", task.id)
             except StoreError as error:
-                log.warning("leases could not be extended: %s", error)
+                log.warning("failed to renew leases: %s", error)
         self._heartbeat_task = None
 
     def _settle(self, tag: str, outcome: Outcome) -> None:
@@ -283,7 +285,7 @@ class Consumer:
         try:
             await self._store.write(Settle(task, Complete()), Create(task.queue, new))
         except LEASE_LOST_ERRORS as error:
-            log.warning("task %s is not put back, because another worker has it: %s", task.id, error)
+            log.warning("task %s was not requeued because its lease was lost: %s", task.id, error)
 
     async def _close(self) -> None:
         await self._consume([])

@@ -1,6 +1,6 @@
-"""The clients of this process, and the thread in which leases are kept.
+"""Per-process clients, the background event loop that renews leases, and record helpers.
 
-Forked processes get clients and a thread of their own.
+A forked process gets its own connections and background thread.
 """
 
 from __future__ import annotations
@@ -23,20 +23,20 @@ if TYPE_CHECKING:
     from .url import StoreUrl
 
 KEYS_MAX = 100
-"""Records of one request. Even large ones then fit into an answer."""
+"""Keys per read, so that even large records fit in one response."""
 
 EFFECTS_MAX = 1_000
-"""Records that one write changes."""
+"""Records per transaction."""
 
 
 @cache
 def store(address: StoreUrl) -> Store:
-    """Return the client that all threads share."""
+    """Return the client shared by all threads."""
     return Store(**dict(address.store), deadline=address.deadline)
 
 
 def background_loop() -> asyncio.AbstractEventLoop:
-    """Return an event loop that runs in a thread of its own until the process ends."""
+    """Return this process's background event loop."""
     return _background(os.getpid())
 
 
@@ -48,13 +48,13 @@ def _background(_process: int) -> asyncio.AbstractEventLoop:
 
 
 def background_store(address: StoreUrl) -> AsyncStore:
-    """Return a client for the background."""
+    """Return a client for the background event loop."""
     return AsyncStore(**dict(address.store), deadline=address.deadline)
 
 
 @contextmanager
 def ignore_permission_denied() -> Iterator[None]:
-    """Leave out the rest of a block if the store knows the caller, and no rule gives it the right."""
+    """Skip the rest of the block if the caller is authenticated but lacks a permission."""
     try:
         yield
     except StoreError as error:
@@ -63,7 +63,7 @@ def ignore_permission_denied() -> Iterator[None]:
 
 
 def values(store: Store, keys: Sequence[str]) -> dict[str, bytes]:
-    """Return the values of those records that exist."""
+    """Return the values of the records that exist."""
     found: dict[str, bytes] = {}
     for start in range(0, len(keys), KEYS_MAX):
         response = store.run(store._post("/records:get", {"keys": keys[start : start + KEYS_MAX]}))
@@ -72,7 +72,7 @@ def values(store: Store, keys: Sequence[str]) -> dict[str, bytes]:
 
 
 def wait_for_change(store: Store, after: Position, wait: float) -> Position:
-    """Wait up to `wait` seconds for a change of records. Return the position to go on from."""
+    """Wait up to `wait` seconds for a record to change, and return the next position."""
     try:
         return store.changes(after, wait=wait)[1]
     except StoreError as error:
@@ -82,7 +82,7 @@ def wait_for_change(store: Store, after: Position, wait: float) -> Position:
 
 
 def remove(store: Store, prefix: str) -> list[str]:
-    """Remove all records whose keys start like this. Return the keys."""
+    """Delete all records under a prefix, and return their keys."""
     keys = [record.key for record in store.records(prefix, limit=None)]
     for start in range(0, len(keys), EFFECTS_MAX):
         store.write(*map(Delete, keys[start : start + EFFECTS_MAX]))
@@ -90,7 +90,7 @@ def remove(store: Store, prefix: str) -> list[str]:
 
 
 def expire(store: Store, keys: Sequence[str], seconds: float) -> None:
-    """Let the records that exist end in `seconds` from now."""
+    """Set a TTL on the records that exist."""
     found = list(values(store, keys).items())
     sizes = [len(key.encode()) + len(value) for key, value in found]
     for batch in batches(([item] for item in range(len(found))), sizes):

@@ -1,4 +1,4 @@
-"""The transport: connects Kombu, the messaging library of Celery, with a store."""
+"""The Kombu transport, through which Celery uses a store as its broker."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from taskstore.task import Task
 
 CONNECT_SECONDS = 4.0
-"""How long a new connection may take, if Celery does not say."""
+"""Default for Celery's connect timeout."""
 
 
 class Transport(virtual.Transport):
@@ -58,13 +58,13 @@ class Transport(virtual.Transport):
         return "v1"
 
     def as_uri(self, uri: str, include_password: bool = False, mask: str = "**") -> str:  # noqa: ARG002, FBT001, FBT002
-        """Return the URL for people. There are no passwords in it."""
+        """Return the URL for display. It never contains a password."""
         return uri if uri.startswith(SCHEME) else f"{SCHEME}+{uri}"
 
     def establish_connection(self) -> Transport:
-        """Ask the store for something small, so that Celery learns at once if it cannot be reached.
+        """Send a small request, so that Celery learns immediately if the store is unreachable.
 
-        That needs no right, because a refusal is an answer, too.
+        This needs no permission, because a rejection also proves that the store is up.
         """
         seconds = self.client.connect_timeout or CONNECT_SECONDS
         with Store(**dict(self.address.store), deadline=seconds) as check, ignore_permission_denied():
@@ -72,10 +72,10 @@ class Transport(virtual.Transport):
         super().establish_connection()
         return self
 
-    # Messages arrive in the background, and are delivered in the thread of the consumer.
+    # Messages arrive on the background thread and are delivered on the consumer's thread.
 
     def on_tasks(self, receiver: channel.Channel, tasks: list[Task]) -> None:
-        """Note tasks that have come for a channel. The consumer sees all of them at once."""
+        """Queue a channel's new tasks for delivery, all at once."""
         self._arrived.extend([(receiver, task) for task in tasks])
         self._has_arrived.set()
         self._wake()
@@ -83,11 +83,11 @@ class Transport(virtual.Transport):
     def _wake(self) -> None:
         wakeup = self._wakeup
         if wakeup is not None:
-            with suppress(OSError):  # A full buffer wakes the loop as well. A closed one has no readers.
+            with suppress(OSError):  # A full buffer also wakes the loop, and a closed one has no reader.
                 wakeup[1].send(b"\0")
 
     def drain_events(self, connection: Any, timeout: float | None = None) -> None:  # noqa: ARG002
-        """Deliver what has come, or wait up to `timeout` for a first message."""
+        """Deliver pending messages, waiting up to `timeout` for the first."""
         end = deadline_after(timeout)
         while not self._arrived:
             left = end - time.monotonic()
@@ -102,7 +102,7 @@ class Transport(virtual.Transport):
             receiver.deliver(task)
 
     def register_with_event_loop(self, connection: Any, loop: Any) -> None:  # noqa: ARG002
-        """Let the event loop of a worker deliver messages."""
+        """Deliver messages from the Celery worker's event loop."""
         if self._wakeup is None:
             self._wakeup = socket.socketpair()
             for end in self._wakeup:
@@ -118,19 +118,19 @@ class Transport(virtual.Transport):
         try:
             self._deliver_all()
         except BaseException:
-            self._wake()  # The other messages are delivered in the next round.
+            self._wake()  # Deliver the remaining messages in the next iteration.
             raise
 
-    # Queues with an expiry.
+    # Expiring queues.
 
     def keep_alive(self, binding: Binding, seconds: float) -> None:
-        """Keep a queue with an expiry until the connection is closed."""
+        """Renew an expiring queue until the connection is closed."""
         self._expiring[binding.key] = binding, seconds
         if self._renewal is None:
             self._renewal = asyncio.run_coroutine_threadsafe(self._renew_bindings(), background_loop())
 
     def let_expire(self, binding: Binding) -> None:
-        """Let a queue expire."""
+        """Stop renewing a queue."""
         self._expiring.pop(binding.key, None)
 
     async def _renew_bindings(self) -> None:
@@ -141,7 +141,7 @@ class Transport(virtual.Transport):
                     renewed = binding._replace(used_until=expiry(seconds))
                     await asyncio.to_thread(bind, self.store, renewed)
 
-    # The end.
+    # Shutdown.
 
     def close_connection(self, connection: Any) -> None:
         """Close all channels."""
@@ -149,7 +149,7 @@ class Transport(virtual.Transport):
         self._clean_up()
 
     def _collect(self, connection: Any) -> None:  # noqa: ARG002
-        """Drop a broken connection, or in a forked process that of the parent."""
+        """Drop a broken connection, or the one that a forked process inherited."""
         for one in [*self._avail_channels, *self.channels]:
             one.abandon()
         self._avail_channels.clear()
@@ -158,7 +158,7 @@ class Transport(virtual.Transport):
 
     def _clean_up(self) -> None:
         if self._process != os.getpid():
-            return  # The event loops belong to the parent, also here.
+            return  # The event loops belong to the parent process.
         if self._renewal is not None:
             self._renewal.cancel()
             self._renewal = None

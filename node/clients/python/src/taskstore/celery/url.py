@@ -1,4 +1,4 @@
-"""Reads the URLs of brokers and result backends."""
+"""Parses broker and result backend URLs."""
 
 from __future__ import annotations
 
@@ -14,38 +14,35 @@ SCHEME = "taskstore"
 LEASE_SECONDS = 30.0
 DEADLINE_SECONDS = 30.0
 STORE_OPTIONS = SETTING_NAMES - {"endpoints"}
-"""Options that say how to reach a store."""
 DURATION_DEFAULTS = {"lease": LEASE_SECONDS, "deadline": DEADLINE_SECONDS}
-"""Options that are seconds, with their defaults."""
+"""In seconds."""
 
 
 class StoreUrl(NamedTuple):
-    """Where a store is, and how Celery uses it."""
+    """A parsed broker or backend URL, merged with the transport options."""
 
     store: tuple[tuple[str, Any], ...]
-    """Arguments for a client."""
+    """Keyword arguments for `Store`."""
     lease: float
-    """Length of the leases of tasks that a worker has."""
+    """Lease duration of claimed tasks, in seconds."""
     deadline: float
-    """How long a call is tried again before Celery gets an error."""
+    """How long a call is retried before Celery sees an error, in seconds."""
 
     @classmethod
     def read(cls, url: str, options: Mapping[str, Any]) -> StoreUrl:
-        """Read a URL. Its query has the same names as the options, and comes first.
+        """Parse a URL. Query parameters override transport options of the same name.
 
-        Options of other brokers may stay in the settings of an app, so unknown ones are left out.
+        Unknown transport options are ignored, because they may be left over from another broker.
         """
         parts = urlsplit(url.removeprefix(f"{SCHEME}+"))
         if parts.username or parts.password:
-            message = (
-                "the URL of a store has no user and password: certificate_file and key_file say who you are"
-            )
+            message = "the URL must not contain a user or password; use token_file or certificate_file"
             raise ValueError(message)
         query = dict(parse_qsl(parts.query, keep_blank_values=True))
         unknown = query.keys() - STORE_OPTIONS - DURATION_DEFAULTS.keys()
         if unknown:
             known = ", ".join(sorted(STORE_OPTIONS | DURATION_DEFAULTS.keys()))
-            message = f"the URL of a store has an unknown option {min(unknown)!r}; there are {known}"
+            message = f"the URL has an unknown option {min(unknown)!r}; valid options are {known}"
             raise ValueError(message)
         given = {
             **{name: options[name] for name in options if name in STORE_OPTIONS | DURATION_DEFAULTS.keys()},
@@ -60,7 +57,7 @@ class StoreUrl(NamedTuple):
             given["endpoints"] = endpoints
         if parts.path.strip("/"):
             given["namespace"] = unquote(parts.path.strip("/"))
-        Settings.find(**given)  # Raises the errors that a client would raise later.
+        Settings.find(**given)  # Validate now rather than on first use.
         return cls(tuple(sorted(given.items())), durations["lease"], durations["deadline"])
 
 
@@ -70,6 +67,6 @@ def _seconds(name: str, value: object) -> float:
     except (TypeError, ValueError):
         seconds = 0.0
     if not seconds > 0:
-        message = f"{name} must be a number of seconds above 0, and is {value!r}"
+        message = f"{name} must be a positive number of seconds, but is {value!r}"
         raise ValueError(message)
     return seconds

@@ -1,4 +1,4 @@
-"""How a call is written once, for `Store` and for `AsyncStore`."""
+"""Shared base of `Store` and `AsyncStore`: request helpers and the `Operation` descriptor."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 WAIT_SECONDS_MAX = CLAIM_WAIT_MS_MAX / 1_000
-"""The longest wait of one request. A longer wait takes several requests."""
+"""The longest long poll. A longer wait takes several requests."""
 
 
 class Operation(Generic[P, T]):
-    """A method that a `Store` carries out before it returns, and an `AsyncStore` when it is awaited."""
+    """Turns a generator into a blocking method of `Store` and a coroutine method of `AsyncStore`."""
 
     def __init__(self, flow: Callable[Concatenate[Any, P], Flow[T]]) -> None:
         self._flow = flow
@@ -49,12 +49,12 @@ class Operation(Generic[P, T]):
         return self if store is None else MethodType(self._call, store)
 
     def __call__(self, store: BaseClient, *args: P.args, **kwargs: P.kwargs) -> Flow[T]:
-        """Return the steps, for another method to take."""
+        """Return the generator, so that another operation can `yield from` it."""
         return self._flow(store, *args, **kwargs)
 
 
 class BaseClient:
-    """Sends what calls ask for to the namespace of the settings."""
+    """Sends requests to the configured namespace."""
 
     def __init__(self, settings: Settings, deadline: Seconds) -> None:
         self.settings = settings
@@ -69,7 +69,7 @@ class BaseClient:
         return self._retrier.send(request)
 
     def _post_traced(self, path: str, body: Mapping[str, object], *, wait: Seconds = 0) -> Flow[Any]:
-        """Send new tasks. Nobody has asked for their trace, so it must not get them refused."""
+        """Post new tasks. Tracing is implicit, so retry without it if the store is too old to accept it."""
         try:
             return (yield from self._post(path, body, wait=wait))
         except StoreError as error:
@@ -89,7 +89,7 @@ class BaseClient:
         return self._retrier.send(request)
 
     def _paginate(self, path: str, query: dict[str, object], name: str, limit: int | None) -> Flow[list[Any]]:
-        """Return the first items of a list, or all without a limit."""
+        """Return up to `limit` items of a list, or all if it is None."""
         found: list[Any] = []
         while limit is None or len(found) < limit:
             left = LIST_PAGE_SIZE_MAX if limit is None else limit - len(found)

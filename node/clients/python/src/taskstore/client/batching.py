@@ -1,4 +1,4 @@
-"""Splits items into requests, and finds the tasks that have to wait until all requests are made."""
+"""Splits large batches into requests, keeping dependencies intact."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ BYTES_MAX = 3 << 20
 
 
 def batches(groups: Iterable[Sequence[int]], sizes: Sequence[int]) -> Iterator[list[int]]:
-    """Put items into requests, by their numbers and sizes. The items of a group stay together."""
+    """Pack item indexes into requests within the count and size limits. A group is never split."""
     batch: list[int] = []
     size = 0
     for group in groups:
@@ -31,19 +31,19 @@ def batches(groups: Iterable[Sequence[int]], sizes: Sequence[int]) -> Iterator[l
 
 
 class CreatePlan(NamedTuple):
-    """The plan by which many tasks are created."""
+    """How to split a batch of new tasks into requests."""
 
     requests: list[list[int]]
-    """The tasks of each request, by their numbers."""
+    """Task indexes for each request."""
     held: list[int]
-    """Tasks that may start only after the last request, so that their parents wait for all children."""
+    """Tasks to delay until after the last request, so that their parents wait for all children."""
 
     @classmethod
     def plan(cls, tasks: Sequence[NewTask]) -> CreatePlan:
         """Plan the requests.
 
-        A parent can wait only for children of its own request, or for more as long as it waits for one. So
-        each parent goes with a first child, and that one is held if others follow in later requests.
+        A parent accepts children from later requests only while it has an unfinished child. So each parent is
+        sent with its first child, which is held back if more children follow in later requests.
         """
         sizes = [task.size for task in tasks]
         requests = list(batches(([item] for item in range(len(tasks))), sizes))
@@ -53,7 +53,7 @@ class CreatePlan(NamedTuple):
                 children[task.parent].append(item)
         if len(requests) == 1 or not children:
             return cls(requests, [])
-        # A task with a start of its own cannot be held, so another child is better.
+        # A task with its own start time cannot be held back, so prefer another child.
         first = {
             parent: min(items, key=lambda item: tasks[item].has_start) for parent, items in children.items()
         }

@@ -1,4 +1,4 @@
-"""Locks: the lease on a record, extended for as long as a block takes."""
+"""Distributed locks: a record lease that is renewed for the duration of a block."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ if TYPE_CHECKING:
 log = logging.getLogger("taskstore")
 
 RETRY_SECONDS = 1.0
-"""Pause after an extend that failed."""
+"""Delay after a failed renewal."""
 
 
 class _LockBase:
-    """The state of a lock, and the steps that both clients carry out for it."""
+    """Lock state and logic shared by both clients."""
 
     lease: Lease
-    """Proves to `put`, `delete` and `write` that the lock is held."""
+    """Pass this to `put`, `delete` and `write` to fence them."""
 
     def __init__(self, store: RecordOperations, key: str, length: float, options: dict[str, Any]) -> None:
         self._store = store
@@ -37,9 +37,9 @@ class _LockBase:
 
     @property
     def is_lost(self) -> bool:
-        """True once the lock is lost, or will be within a tenth of its lease: stop what it protects.
+        """True once the lock is lost or has under a tenth of its lease left. Stop the protected work then.
 
-        That needs no answer of the store, so it holds also while the store cannot be reached.
+        This uses the local clock, so it also works while the store is unreachable.
         """
         return self._is_rejected or time.monotonic() >= self._valid_until
 
@@ -49,7 +49,7 @@ class _LockBase:
         self._mark_extended(sent_at)
 
     def _mark_extended(self, sent_at: float) -> None:
-        """Note that the lease began anew, not before this moment."""
+        """Record that the lease was renewed no earlier than `sent_at`."""
         self._extend_at = sent_at + self._length / 3
         self._valid_until = sent_at + self._length * 0.9
 
@@ -58,34 +58,33 @@ class _LockBase:
         yield from RecordOperations.extend_lease(
             self._store, lease, self._length, deadline=self._valid_until - sent_at
         )
-        if not self.is_lost:  # The block may know already.
+        if not self.is_lost:  # Once reported as lost, the lock stays lost.
             self._mark_extended(sent_at)
 
     def _until_next_extend(self) -> float:
-        """Return the time until the next extend."""
         return max(self._extend_at - time.monotonic(), 0)
 
     def _on_extend_error(self, error: StoreError) -> None:
-        log.warning("the lock %s could not be extended: %s", self._key, error)
+        log.warning("failed to renew lock %s: %s", self._key, error)
         self._is_rejected = isinstance(error, LeaseLostError | TaskNotFoundError)
         self._extend_at = min(time.monotonic() + min(RETRY_SECONDS, self._length / 10), self._valid_until)
 
     def _release(self, raised: object) -> Flow[None]:
-        """End the lease. Raise no error that would hide the one with which the block has ended."""
+        """Release the lease, without masking an exception from the block."""
         if self.is_lost:
             if raised is None:
-                raise LeaseLostError("LEASE_LOST", f"the lock {self._key} was lost before its block ended")
+                raise LeaseLostError("LEASE_LOST", f"lock {self._key} was lost before its block ended")
             return
         try:
             yield from RecordOperations.release_lease(self._store, self.lease)
         except StoreError as error:
             if raised is None:
                 raise
-            log.warning("the lock %s could not be released: %s", self._key, error)
+            log.warning("failed to release lock %s: %s", self._key, error)
 
 
 class Lock(_LockBase):
-    """A lock for `with`, made by `Store.lock`."""
+    """The context manager returned by `Store.lock`."""
 
     _store: Store
 
@@ -103,7 +102,7 @@ class Lock(_LockBase):
                 if not released.is_set():
                     self._on_extend_error(error)
         if not released.is_set():
-            log.warning("the lock %s is lost", self._key)
+            log.warning("lock %s was lost", self._key)
 
     def __exit__(self, _: object, raised: object, __: object) -> None:
         self._released.set()
@@ -111,7 +110,7 @@ class Lock(_LockBase):
 
 
 class AsyncLock(_LockBase):
-    """A lock for `async with`, made by `AsyncStore.lock`."""
+    """The async context manager returned by `AsyncStore.lock`."""
 
     _store: AsyncStore
 
@@ -124,7 +123,7 @@ class AsyncLock(_LockBase):
         while True:
             await asyncio.sleep(self._until_next_extend())
             if self.is_lost:
-                return log.warning("the lock %s is lost", self._key)
+                return log.warning("lock %s was lost", self._key)
             try:
                 await self._store.run(self._extend(self.lease))
             except StoreError as error:

@@ -1,4 +1,4 @@
-"""The rules and pauses of queues."""
+"""Queue operations: settings, statistics, pause and delete."""
 
 from __future__ import annotations
 
@@ -34,24 +34,24 @@ STATE_COUNTS = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Queue:
-    """A queue with its rules, and how many of its tasks are in each state."""
+    """A queue with its settings and task counts."""
 
     name: str
     paused: bool
     rules: QueueRules
-    """Lengths of time are seconds."""
+    """The queue settings, with durations in seconds."""
     stats: QueueStats
 
     @classmethod
     def read(cls, body: Mapping[str, Any]) -> Queue:
-        """Read the JSON form of a queue."""
+        """Parse a queue response."""
         rules = cast("QueueRules", to_options(body["rules"]))
         return cls(name=body["queue"], paused=body["paused"], rules=rules, stats=body["stats"])
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ListedQueue:
-    """A queue as a list shows it, without its rules."""
+    """A queue in a listing, without its settings."""
 
     name: str
     paused: bool
@@ -59,27 +59,31 @@ class ListedQueue:
 
 
 class QueueOperations(BaseClient):
-    """The calls about whole queues."""
+    """Operations on whole queues."""
 
     @Operation
     def queue(self, name: str) -> Flow[Queue]:
-        """Return a queue. One that never had a task or a rule is empty."""
+        """Return a queue. One that does not exist is reported as empty."""
         return Queue.read((yield from self._get(f"/queues/{quote(name, safe='')}")))
 
     @Operation
     def stats(self, queue: str) -> Flow[QueueStats]:
-        """Return how many tasks of a queue are in each state, and its counters."""
+        """Return a queue's task counts by state, and its cumulative counters."""
         return cast("QueueStats", (yield from self._get(f"/queues/{quote(queue, safe='')}/stats")))
 
     @Operation
     def queues(self, prefix: str = "", *, limit: int | None = 100) -> Flow[list[ListedQueue]]:
-        """Return the first queues whose names start like this, in the order of their names."""
+        """List up to `limit` queues with this name prefix, sorted by name."""
         found = yield from self._paginate("/queues", {"prefix": prefix}, "queues", limit)
         return [ListedQueue(name=one["queue"], paused=one["paused"], stats=one["stats"]) for one in found]
 
     @Operation
     def set_queue(self, name: str, **rules: Unpack[QueueRules]) -> Flow[Queue]:
-        """Change these rules of a queue, and leave the others as they are."""
+        """Update the given queue settings and keep the others. 0 restores a default.
+
+        `max_length` and `max_bytes` limit the queue's unfinished tasks. A create that would exceed them
+        raises `StoreFullError`.
+        """
         path = f"/queues/{quote(name, safe='')}"
         before = (yield from self._get(path))["rules"]
         return Queue.read((yield from self._put(path, {**before, **to_fields(rules)})))
@@ -107,10 +111,10 @@ class QueueOperations(BaseClient):
 
     @Operation
     def pause(self, queue: str) -> Flow[Queue]:
-        """Give no more tasks of a queue to workers. Running tasks go on, and new ones are accepted."""
+        """Stop delivering a queue's tasks. Running tasks continue, and new ones are accepted."""
         return Queue.read((yield from self._post(f"/queues/{quote(queue, safe='')}:pause", {})))
 
     @Operation
     def resume(self, queue: str) -> Flow[Queue]:
-        """End the pause of a queue."""
+        """Resume a paused queue."""
         return Queue.read((yield from self._post(f"/queues/{quote(queue, safe='')}:resume", {})))

@@ -1,4 +1,4 @@
-"""Records: values under keys, which change alone or together with tasks, in one write."""
+"""Key-value records, their leases, and transactions over records and tasks."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ if TYPE_CHECKING:
     from taskstore.transport.retry import Flow
 
 LEASE_SECONDS = 30.0
-"""Length of a lease that is asked for without one."""
+"""The store's default lease duration."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Record(RecordFields):
-    """A value under a key. It has a holder while somebody has a lease on it."""
+    """A key-value record. `holder` is set while it is leased."""
 
     key: str
     value: bytes
@@ -34,19 +34,19 @@ class Record(RecordFields):
 
     @property
     def json(self) -> Any:
-        """The value, read as JSON. None if it is empty, as before a first `put` under a lease."""
+        """The value parsed as JSON, or None if it is empty, as it is after `acquire` creates the record."""
         return json.loads(self.value) if self.value else None
 
 
 class Change(NamedTuple):
-    """A record that has changed. Of a removed one, only key and revision are known."""
+    """A changed record. A deleted one has only its key and revision."""
 
     record: Record
     removed: bool
 
 
 class Position(NamedTuple):
-    """A moment in the history of the records whose keys start with the prefix."""
+    """A position in the change history of a key prefix."""
 
     prefix: str
     revision: int
@@ -54,7 +54,7 @@ class Position(NamedTuple):
 
 
 class Written(NamedTuple):
-    """The answer to a write. If it was not done, `found` has the records that stood in the way."""
+    """The result of a transaction. If it is not `done`, `found` has the conflicting records."""
 
     done: bool
     revision: int
@@ -65,14 +65,14 @@ class Written(NamedTuple):
 
 @dataclass(frozen=True)
 class Lease:
-    """The lease on a record. Its token grows with every holder."""
+    """A lease on a record. `token` is a fencing token: it increases with every holder."""
 
     key: str
     token: int
 
     @property
     def body(self) -> dict[str, object]:
-        """The JSON form."""
+        """The request fields that identify the lease."""
         return {"key": self.key, "lease_token": str(self.token)}
 
 
@@ -84,7 +84,7 @@ class Unchanged(NamedTuple):
 
 
 class Put(NamedTuple):
-    """Set a value: bytes, or anything else as JSON. Remove it after `ttl`."""
+    """Set a value: bytes, or anything else as JSON. The record expires after `ttl`, if given."""
 
     key: str
     value: object
@@ -92,13 +92,13 @@ class Put(NamedTuple):
 
 
 class Delete(NamedTuple):
-    """Remove a record, if there is one."""
+    """Delete a record, if it exists."""
 
     key: str
 
 
 class Add(NamedTuple):
-    """Add to the number that is the value. Do nothing if the sum would be greater than `maximum`."""
+    """Increment a counter. The transaction fails if the sum would exceed `maximum`."""
 
     key: str
     by: int = 1
@@ -107,7 +107,7 @@ class Add(NamedTuple):
 
 
 class Acquire(NamedTuple):
-    """Take the lease on a record. With `drop`, the record is removed when the lease ends."""
+    """Acquire a lease on a record. With `drop`, the record is deleted when the lease ends."""
 
     key: str
     holder: str = ""
@@ -130,7 +130,7 @@ class Settle(NamedTuple):
 
 
 Condition: TypeAlias = Unchanged | Lease | Task
-"""A record as it was, or a lease on a record or task that is still held."""
+"""An unchanged revision, or a record or task lease that is still held."""
 Effect: TypeAlias = Put | Delete | Add | Acquire | Create | Settle
 
 
@@ -162,11 +162,11 @@ def _effect(effect: Effect) -> dict[str, object]:
 
 
 class RecordOperations(BaseClient):
-    """The calls about records."""
+    """Operations on records."""
 
     @Operation
     def record(self, key: str) -> Flow[Record | None]:
-        """Return a record, or None if there is none."""
+        """Return a record, or None if it does not exist."""
         response = yield from self._post("/records:get", {"keys": [key]})
         return next(map(Record.read, response["records"]), None)
 
@@ -174,16 +174,16 @@ class RecordOperations(BaseClient):
     def records(
         self, prefix: str = "", *, limit: int | None = 100, descending: bool = False
     ) -> Flow[list[Record]]:
-        """Return the first records whose keys start like this, in the order of their keys."""
+        """List up to `limit` records with this key prefix, sorted by key."""
         query: dict[str, object] = {"prefix": prefix, "descending": str(descending).lower()}
         found = yield from self._paginate("/records", query, "records", limit)
         return [Record.read(record) for record in found]
 
     @Operation
     def write(self, *effects: Effect, when: Sequence[Condition] = (), wait: Seconds = 0) -> Flow[Written]:
-        """Do all of this, or nothing: if a condition does not hold, or a record is leased by another holder.
+        """Apply all effects atomically, or none if a condition fails or a record has another lease holder.
 
-        `wait` is how long the store may wait until it can be done.
+        `wait` is how long the store may wait for the transaction to become possible.
         """
         body = {
             "request_id": new_id(),
@@ -199,7 +199,7 @@ class RecordOperations(BaseClient):
     def _write_one(
         self, effect: Effect, revision: int | None = None, lease: Lease | None = None, wait: Seconds = 0
     ) -> Flow[Written]:
-        """Write one record. Raise `ConflictError` if that was not done."""
+        """Write one record, and raise `ConflictError` if that fails."""
         key = str(effect[0])
         when: list[Condition] = [] if revision is None else [Unchanged(key, revision)]
         when += [lease] if lease else []
@@ -211,7 +211,7 @@ class RecordOperations(BaseClient):
             holder = found.holder or "another holder"
             raise ConflictError("LEASE_HELD", f"record {key} is leased by {holder}", written.found)
         if isinstance(effect, Add):
-            detail = f"record {key} would be greater than {effect.maximum}"
+            detail = f"record {key} would exceed {effect.maximum}"
         else:
             detail = f"record {key} has revision {found.revision}" if found else f"there is no record {key}"
         raise ConflictError("REVISION_MISMATCH", detail, written.found)
@@ -226,23 +226,23 @@ class RecordOperations(BaseClient):
         revision: int | None = None,
         lease: Lease | None = None,
     ) -> Flow[int]:
-        """Set a value, and return its revision. Raise `ConflictError` if the record is in the way.
+        """Set a value and return its revision. Raise `ConflictError` if a condition fails.
 
-        With `revision`, the record must still have that one, or not exist if it is 0. A leased record changes
-        only with its `lease`.
+        `revision` makes it a compare-and-swap; 0 means that the record must not exist. A leased record can
+        only be changed with its `lease`.
         """
         return (yield from self._write_one(Put(key, value, ttl), revision, lease)).revision
 
     @Operation
     def delete(self, key: str, *, revision: int | None = None, lease: Lease | None = None) -> Flow[None]:
-        """Remove a record, if there is one. The conditions are those of `put`."""
+        """Delete a record, if it exists. Takes the same conditions as `put`."""
         yield from self._write_one(Delete(key), revision, lease)
 
     @Operation
     def add(self, key: str, by: int = 1, *, maximum: int | None = None, ttl: Seconds = 0) -> Flow[int]:
-        """Add to the number that is the value, and return the sum. `ttl` counts from the first add.
+        """Increment a counter and return its new value. `ttl` starts at the first increment.
 
-        Raise `ConflictError` if the sum would be greater than `maximum`.
+        Raise `ConflictError` if the sum would exceed `maximum`.
         """
         return (yield from self._write_one(Add(key, by, maximum, ttl))).added[0]
 
@@ -256,16 +256,16 @@ class RecordOperations(BaseClient):
         wait: Seconds | None = 0,
         drop: bool = False,
     ) -> Flow[Lease]:
-        """Take the lease on a record, which need not exist. `lock` extends and releases it, too.
+        """Acquire a lease on a record, which need not exist. `lock` also renews and releases it.
 
-        Wait up to `wait` for the lease, or without end if that is None; then raise `ConflictError`.
+        Raise `ConflictError` if the lease is not free within `wait`. None waits forever.
         """
         return (yield from self._acquire(key, holder=holder, lease=lease, wait=wait, drop=drop))[0]
 
     def _acquire(
         self, key: str, *, holder: str, lease: Seconds, wait: Seconds | None, drop: bool
     ) -> Flow[tuple[Lease, float]]:
-        """Do what `acquire` does. Return also a moment of the monotonic clock before which no lease began."""
+        """Acquire a lease. Also return the earliest monotonic time at which it can have started."""
         end = deadline_after(wait)
         stale_after = (milliseconds(lease) / 1_000 or LEASE_SECONDS) / 3
         while True:
@@ -276,7 +276,7 @@ class RecordOperations(BaseClient):
                 written = yield from self._write_one(effect, wait=min(left, WAIT_SECONDS_MAX))
                 acquired = Lease(key, written.revision)
                 while time.monotonic() - sent_at > stale_after:
-                    # The lease began at an unknown moment of the wait.
+                    # The lease started at an unknown point in the long poll, so renew it.
                     sent_at = time.monotonic()
                     yield from RecordOperations.extend_lease(self, acquired, lease)
             except LeaseLostError:
@@ -291,9 +291,9 @@ class RecordOperations(BaseClient):
     def extend_lease(
         self, lease: Lease, length: Seconds = 0, *, deadline: Seconds | None = None
     ) -> Flow[float]:
-        """Let the lease on a record begin anew. Return its length in seconds.
+        """Renew a record's lease and return its duration in seconds.
 
-        Try for `deadline`, if that is shorter than the deadline of the store.
+        `deadline` can shorten the client's retry deadline for this call.
         """
         body = {"lease_token": str(lease.token), "lease_ms": milliseconds(length)}
         path = f"/records/{quote(lease.key, safe='')}:extend"
@@ -302,19 +302,19 @@ class RecordOperations(BaseClient):
 
     @Operation
     def release_lease(self, lease: Lease) -> Flow[None]:
-        """End the lease on a record."""
+        """Release a record's lease."""
         body = {"lease_token": str(lease.token)}
         yield from self._post(f"/records/{quote(lease.key, safe='')}:release", body)
 
     @Operation
     def position(self, prefix: str = "") -> Flow[Position]:
-        """Return the position from which `changes` are new. Read the records only after this call."""
+        """Return the current position for `changes`. Call this before reading the records."""
         page = yield from self._get("/records", {"prefix": prefix, "page_size": 1})
         return Position(prefix, int(page["revision"]))
 
     @Operation
     def changes(self, after: Position, *, wait: Seconds = 0) -> Flow[tuple[list[Change], Position]]:
-        """Return what has changed since a position, and the next one. Wait up to `wait` for a change."""
+        """Return the changes after a position, and the next position. Long-poll for up to `wait`."""
         body = {"prefix": after.prefix, "after_revision": str(after.revision), "after_key": after.key}
         response = yield from self._post("/records:changes", body, wait=wait)
         changes = [Change(Record.read(one["record"]), one["removed"]) for one in response["changes"]]

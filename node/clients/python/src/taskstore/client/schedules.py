@@ -1,4 +1,4 @@
-"""Schedules, by which the store creates tasks itself."""
+"""Cron and interval schedules."""
 
 from __future__ import annotations
 
@@ -25,28 +25,28 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Schedule:
-    """A schedule, with its ticks and what each of them creates."""
+    """A schedule and the task that each tick creates."""
 
     name: str
     queue: str
     payload: Any
     options: ScheduleOptions
-    """Options that differ from the store's defaults. Lengths of time are seconds."""
+    """Task options that differ from the defaults, with durations in seconds."""
     cron: str
     time_zone: str
     every: float
-    """Seconds between two ticks; 0 with `cron`."""
+    """Interval in seconds, or 0 for a cron schedule."""
     paused: bool
     next_tick: datetime | None
     """None while the schedule is paused."""
     last_tick: datetime | None
-    """The last tick that has created a task; None before the first."""
+    """The last tick that created a task, if any."""
     last_id: str
-    """The id of the task of the last tick."""
+    """Id of the task that the last tick created."""
 
     @classmethod
     def read(cls, body: Mapping[str, Any]) -> Schedule:
-        """Read the JSON form of a schedule."""
+        """Parse a schedule response."""
         task = to_options(body["task"])
         options = {name: task[name] for name in ScheduleOptions.__annotations__ if task.get(name)}
         return cls(
@@ -65,7 +65,7 @@ class Schedule:
 
 
 class ScheduleOperations(BaseClient):
-    """The calls about schedules."""
+    """Operations on schedules."""
 
     @Operation
     def schedule(self, name: str) -> Flow[Schedule]:
@@ -74,7 +74,7 @@ class ScheduleOperations(BaseClient):
 
     @Operation
     def schedules(self, *, limit: int | None = 100) -> Flow[list[Schedule]]:
-        """Return the first schedules in the order of their names, or all without a limit."""
+        """List up to `limit` schedules sorted by name, or all if it is None."""
         found = yield from self._paginate("/schedules", {}, "schedules", limit)
         return [Schedule.read(schedule) for schedule in found]
 
@@ -91,24 +91,24 @@ class ScheduleOperations(BaseClient):
         paused: bool | None = None,
         **options: Unpack[ScheduleOptions],
     ) -> Flow[Schedule]:
-        """Create a schedule, or change all of it. Each tick creates a task with this payload, 64 KiB at most.
+        """Create or replace a schedule. Each tick creates a task with this payload, up to 64 KiB.
 
-        Either `cron` says when to tick, such as `30 2 * * *`, in a time zone such as `Europe/Berlin`, by
-        default UTC; or `every` says how long after the last tick. Without `paused`, a pause stays as it is.
+        Give either `cron`, such as `30 2 * * *`, with an optional `time_zone` (default UTC), or an interval
+        in `every`. If `paused` is None, an existing schedule keeps its state.
         """
         if paused is None:
             try:
                 paused = (yield from ScheduleOperations.schedule(self, name)).paused
             except ScheduleNotFoundError:
                 paused = False
-        # The store makes an id for each tick, and refuses one that was given in spite of the types.
+        # Each tick gets its own id. Pass on an explicit one so that the store rejects it.
         given: dict[str, Any] = {**options}
         body = {
             "queue": queue,
             "cron": cron,
             "time_zone": time_zone,
             "every_ms": milliseconds(every),
-            # Ticks do not belong to the trace of the program that sets the schedule.
+            # Ticks are not part of the caller's trace.
             "task": {**without_trace(NewTask(payload, **options).body), "id": given.get("id", "")},
             "paused": paused,
         }
@@ -117,29 +117,29 @@ class ScheduleOperations(BaseClient):
     def _set_paused(self, name: str, *, paused: bool) -> Flow[Schedule]:
         found = yield from self._get(_path(name))
         body = {field: found[field] for field in ("queue", "cron", "time_zone", "every_ms")}
-        # An answer has a JSON payload in two forms, and a request must have one.
+        # A response has a JSON payload in two encodings, but a request allows only one.
         task = {field: value for field, value in found["task"].items() if field != "json"}
         response = yield from self._put(_path(name), {**body, "task": task, "paused": paused})
         return Schedule.read(response)
 
     @Operation
     def pause_schedule(self, name: str) -> Flow[Schedule]:
-        """Create no more tasks. Ticks that are missed meanwhile are not made up for."""
+        """Pause a schedule. Ticks missed while it is paused are skipped."""
         return (yield from self._set_paused(name, paused=True))
 
     @Operation
     def resume_schedule(self, name: str) -> Flow[Schedule]:
-        """End the pause of a schedule."""
+        """Resume a paused schedule."""
         return (yield from self._set_paused(name, paused=False))
 
     @Operation
     def run_schedule(self, name: str) -> Flow[Created]:
-        """Create a task of a schedule now. The schedule goes on as before, and may be paused."""
+        """Create a schedule's task now, even if it is paused. The next tick is unaffected."""
         return Created.read((yield from self._post(f"{_path(name)}:run", {"id": new_id()})))
 
     @Operation
     def delete_schedule(self, name: str) -> Flow[None]:
-        """Remove a schedule, if there is one. Tasks that it has created stay."""
+        """Delete a schedule, if it exists. The tasks that it created remain."""
         yield from self._delete(_path(name))
 
 

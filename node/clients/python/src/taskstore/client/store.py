@@ -1,4 +1,4 @@
-"""The two clients. They send what the calls decide, and wait for it."""
+"""The blocking and asyncio clients, which perform the I/O for the operations."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ T = TypeVar("T")
 L = TypeVar("L")
 
 DEADLINE_SECONDS = 30.0
-"""How long a call is tried again, beside the time that it may wait."""
+"""How long a call is retried, in addition to its long-poll time."""
 LOCK_SECONDS = 30.0
 
 
@@ -68,26 +68,25 @@ class _Client(TaskOperations, QueueOperations, ScheduleOperations, RecordOperati
         holder: str = "",
         drop: bool = True,
     ) -> L:
-        """Hold a lock for a `with` or `async with` block. The lock is a lease on the record of this key.
+        """Return a lock for a `with` or `async with` block. The lock is a lease on the record `key`.
 
-        Wait up to `wait` for the lock, then raise `ConflictError`. Without `wait`, wait without end.
-        The record goes with the lock. With `drop=False` its value stays for the next holder.
+        Entering raises `ConflictError` if the lock is not free within `wait`; None waits forever. The record
+        is deleted on release, unless `drop=False` keeps its value for the next holder.
         """
         options = {"wait": wait, "holder": holder or socket.gethostname(), "drop": drop}
         return self._lock_class(self, key, milliseconds(lease) / 1_000, options)
 
 
 class Store(_Client[Lock]):
-    """A store, for producers and for scripts. Its calls wait for the answer, and threads may share it.
+    """A blocking, thread-safe client.
 
-    Settings that are not given come from the environment: `TASKSTORE_ENDPOINTS`, `TASKSTORE_CA_FILE` and so
-    on.
+    Omitted settings come from the environment: `TASKSTORE_ENDPOINTS`, `TASKSTORE_CA_FILE` and so on.
     """
 
     _lock_class = Lock
 
     def run(self, flow: Flow[T]) -> T:
-        """Carry out the steps of a call."""
+        """Run an operation's generator to completion."""
         response: Response | NoResponse | None = None
         try:
             while True:
@@ -103,13 +102,13 @@ class Store(_Client[Lock]):
         # A forked process must not share the connections of its parent.
         process = os.getpid()
         connections = self._by_process.get(process)
-        # Threads that come here at the same time all use what the first of them has made.
+        # `setdefault` makes racing threads share one pool.
         return (connections or self._by_process.setdefault(process, Connections(self.settings))).send(attempt)
 
     def watch(self, prefix: str = "") -> Iterator[dict[str, Record]]:
-        """Yield all records whose keys start like this, by key: at once, and again after changes.
+        """Yield all records under a prefix by key: immediately, then after each change.
 
-        An error ends this, as it ends any generator. A new one begins with all records again.
+        An error ends the generator. A new watch starts with a full list.
         """
         watch = Watch(self, prefix)
         while True:
@@ -129,13 +128,13 @@ class Store(_Client[Lock]):
 
 
 class AsyncStore(_Client[AsyncLock]):
-    """A store, for programs on asyncio. It has the calls of `Store`, and each is awaited."""
+    """An asyncio client with the same methods as `Store`."""
 
     _lock_class = AsyncLock
     _connections: AsyncConnections | None = None
 
     async def run(self, flow: Flow[T]) -> T:
-        """Carry out the steps of a call."""
+        """Run an operation's generator to completion."""
         response: Response | NoResponse | None = None
         try:
             while True:
@@ -155,9 +154,9 @@ class AsyncStore(_Client[AsyncLock]):
         return await self._connections.send(attempt)
 
     async def watch(self, prefix: str = "") -> AsyncIterator[dict[str, Record]]:
-        """Yield all records whose keys start like this, by key: at once, and again after changes.
+        """Yield all records under a prefix by key: immediately, then after each change.
 
-        An error ends this, as it ends any generator. A new one begins with all records again.
+        An error ends the generator. A new watch starts with a full list.
         """
         watch = Watch(self, prefix)
         while True:

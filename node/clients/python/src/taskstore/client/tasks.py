@@ -1,4 +1,4 @@
-"""The calls about tasks."""
+"""Task operations."""
 
 from __future__ import annotations
 
@@ -33,27 +33,27 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 HOLD_SECONDS = 86_400
-"""How long a program may take to create the children of a task, also in another life."""
+"""How long a producer has to create all children of a task, across restarts."""
 
 
 class TaskOperations(BaseClient):
-    """The calls of producers and workers."""
+    """Operations for producers and workers."""
 
     @Operation
     def create(self, queue: str, payload: object = None, **options: Unpack[TaskOptions]) -> Flow[Created]:
-        """Create a task. The payload is a JSON value or bytes, 1 MiB at most."""
+        """Create a task. The payload is a JSON value or bytes, up to 1 MiB."""
         task = NewTask(payload, **options)
         response = yield from self._post_traced(f"/queues/{quote(queue, safe='')}/tasks", task.body)
         return Created.read(response)
 
     @Operation
     def create_many(self, queue: str, tasks: Iterable[object]) -> Flow[list[Created]]:
-        """Create a task for each payload or `NewTask`. Raise `BatchError` if some were refused.
+        """Create a task for each payload or `NewTask`. Raise `BatchError` if some were rejected.
 
-        A parent waits for all of its children, however many requests they take. If another error ends this,
-        call it again with the same ids within a day. After that the parent waits only for those that exist.
+        A parent waits for all its children, even if they span several requests. After any other error, repeat
+        the call with the same ids within a day; later, the parent waits only for the children that exist.
 
-        Children in several requests need the right `Manage`. Without it, nothing is created.
+        Children that span requests need the `Manage` permission. Without it, nothing is created.
         """
         new = [task if isinstance(task, NewTask) else NewTask(task) for task in tasks]
         requests, held = CreatePlan.plan(new)
@@ -79,7 +79,7 @@ class TaskOperations(BaseClient):
                 found = yield from self._get(f"/tasks/{quote(new[item].id, safe='')}")
                 bodies[item] = {**bodies[item], "not_before_ms": found["not_before_ms"]}
                 yield from send([item])
-        # Another id in the answer is that of a task with the same unique key, which was never held.
+        # A different id means that the unique key matched an existing task, which was never held.
         held = [item for item in held if isinstance(one := results[item], Created) and one.id == new[item].id]
         for start in range(0, len(held), ACT_IDS_MAX):
             items = held[start : start + ACT_IDS_MAX]
@@ -87,20 +87,20 @@ class TaskOperations(BaseClient):
                 "/tasks:act", {"action": "RUN", "ids": [new[item].id for item in items]}
             )
             for item, result in zip(items, response["results"], strict=True):
-                # A task in the wrong state is completed, because an earlier call has freed it.
+                # WRONG_STATE: an earlier call released the task, and it has completed.
                 if "error" in result and result["error"]["reason"] != "WRONG_STATE":
                     results[item] = _item_error(result)
         return _raise_on_errors([results[item] for item in range(len(new))])
 
     def _check_manage_permission(self, queue: str) -> Flow[None]:
-        """Raise the error with which the store would refuse to free a held task. No task has this kind."""
+        """Check that held tasks can be released later, using a filter that matches no task."""
         empty_filter = {"queue": queue, "states": ["RUNNING"], "kind": new_id()}
         try:
             yield from self._post("/tasks:act", {"action": "RUN", "filter": empty_filter})
         except StoreError as error:
             if error.reason != "NOT_ALLOWED":
                 raise
-            detail = f"{error.detail}, which a parent needs whose children take several requests"
+            detail = f"{error.detail}; it is required when a parent's children span several requests"
             raise error_for(error.reason, detail, error.facts) from None
 
     @Operation
@@ -114,9 +114,9 @@ class TaskOperations(BaseClient):
         worker: str = "",
         claim_id: str = "",
     ) -> Flow[list[Task]]:
-        """Lease tasks of the first queue that has any. There may be none.
+        """Lease tasks from the first queue that has any. The result may be empty.
 
-        Wait up to `wait` for a first one, a minute at most.
+        Long-poll for up to `wait`, at most a minute.
         """
         body: dict[str, object] = {
             "queues": _as_list(queues),
@@ -129,7 +129,7 @@ class TaskOperations(BaseClient):
         return [_claimed_task(item) for item in response["tasks"]]
 
     def _settle_all(self, items: Sequence[dict[str, object]], sizes: Sequence[int]) -> Flow[list[Any]]:
-        """Return the result of each item, or raise `BatchError` if some were refused."""
+        """Return each item's result, or raise `BatchError` if some were rejected."""
         results: list[Any] = []
         for batch in batches(([item] for item in range(len(items))), sizes):
             settles = [items[item] for item in batch]
@@ -139,9 +139,9 @@ class TaskOperations(BaseClient):
 
     @Operation
     def extend(self, task: Task, lease: Seconds = 0) -> Flow[float]:
-        """Let the lease begin anew, for its usual length or this one. Return its length in seconds.
+        """Renew the lease for `lease` or its default duration, and return that duration in seconds.
 
-        The store learns `task.progress`, too.
+        This also reports `task.progress`.
         """
         body = {"lease_token": str(task.lease_token), "lease_ms": milliseconds(lease), **_progress(task)}
         response = yield from self._post(f"/tasks/{quote(task.id, safe='')}:extend", body)
@@ -149,7 +149,7 @@ class TaskOperations(BaseClient):
 
     @Operation
     def extend_many(self, tasks: Sequence[Task], lease: Seconds = 0) -> Flow[list[float]]:
-        """Extend the leases of many tasks at once. Raise `BatchError` if some leases are lost."""
+        """Renew many leases at once. Raise `BatchError` if some are lost."""
         lease_ms = {"lease_ms": milliseconds(lease)}
         extends: list[dict[str, object]] = [
             {"extend": {**task.lease_body, **lease_ms, **_progress(task)}} for task in tasks
@@ -159,7 +159,7 @@ class TaskOperations(BaseClient):
 
     @Operation
     def settle(self, outcomes: Iterable[tuple[Task, Outcome]]) -> Flow[None]:
-        """Settle claimed tasks. Raise `BatchError` if some were refused."""
+        """Settle claimed tasks. Raise `BatchError` if some were rejected."""
         pairs = list(outcomes)
         settles = [outcome.settle(task.lease_body) for task, outcome in pairs]
         yield from self._settle_all(settles, [outcome.size for _, outcome in pairs])
@@ -172,34 +172,34 @@ class TaskOperations(BaseClient):
 
     @Operation
     def complete(self, task: Task, result: object = None) -> Flow[None]:
-        """Finish a claimed task. The result is a JSON value or bytes, 64 KiB at most."""
+        """Complete a claimed task. The result is a JSON value or bytes, up to 64 KiB."""
         yield from self._settle_one(task, Complete(result))
 
     @Operation
     def fail(
         self, task: Task, error: str, *, retry_after: Seconds | None = None, discard: bool = False
     ) -> Flow[None]:
-        """End the attempt at a claimed task. The store tries it again later, unless you discard it."""
+        """Fail a claimed task. It is retried with backoff, unless `discard` dead-letters it."""
         yield from self._settle_one(task, Failure(error, retry_after=retry_after, discard=discard))
 
     @Operation
     def release(self, task: Task, delay: Seconds = 0) -> Flow[None]:
-        """Give a claimed task back, as if it had not been claimed. Nobody gets it before `delay` is over."""
+        """Return a claimed task to its queue after `delay`, without using an attempt."""
         yield from self._settle_one(task, Release(delay))
 
     @Operation
     def cancel(self, task_id: str) -> Flow[None]:
-        """Keep a task from running. If a worker has it, its handler is cancelled with the next extend."""
+        """Cancel a task. A running handler is cancelled at its next lease renewal."""
         yield from self._post(f"/tasks/{quote(task_id, safe='')}:cancel", {})
 
     @Operation
     def run_now(self, task_id: str) -> Flow[None]:
-        """Let a waiting task run now, or a discarded or cancelled one again."""
+        """Run a waiting task now, or retry (redrive) a discarded or cancelled one."""
         yield from self._post(f"/tasks/{quote(task_id, safe='')}:run", {})
 
     @Operation
     def delete_task(self, task_id: str) -> Flow[None]:
-        """Forget a task at once, if there is one, whatever its state is. Its id is free again."""
+        """Delete a task in any state, if it exists. Its id can be reused."""
         with suppress(TaskNotFoundError):
             yield from self._delete(f"/tasks/{quote(task_id, safe='')}")
 
@@ -214,12 +214,10 @@ class TaskOperations(BaseClient):
         labels: str | Iterable[str] = (),
         since: datetime | Seconds | None = None,
     ) -> Flow[int]:
-        """Run, cancel or delete all tasks of a queue that match. Return how many there were.
+        """Retry, cancel or delete all matching tasks of a queue, and return their number.
 
-        With `labels`, tasks match that have all of them.
-
-        Without `states`, only discarded ones are run. With `since`, only tasks match that were finished later
-        than this time, or within this number of seconds before now.
+        A task must have all given `labels`. Without `states`, `RUN` retries only discarded tasks. `since`
+        matches tasks that finished after this time, or within this many seconds.
         """
         task_filter: dict[str, object] = {"queue": queue, "states": _as_list(states), "kind": kind}
         if labels:
@@ -235,18 +233,18 @@ class TaskOperations(BaseClient):
 
     @Operation
     def get(self, task_id: str, *, wait: Seconds = 0) -> Flow[Task]:
-        """Return a task with its payload and result. Wait up to `wait`, a minute at most, for its end.
+        """Return a task with its payload and result. A completed task no longer has a payload.
 
-        A completed task has no payload any more.
+        Long-poll for up to `wait`, at most a minute, for the task to finish.
         """
         body = yield from self._get(f"/tasks/{quote(task_id, safe='')}", {"view": "FULL"}, wait=wait)
         return Task.read(body)
 
     @Operation
     def result(self, task_id: str, timeout: Seconds | None = 30) -> Flow[Any]:
-        """Wait until a task is done, and return its result. Without a timeout, wait for as long as it takes.
+        """Wait for a task to finish and return its result. A `timeout` of None waits forever.
 
-        Raise `TaskFailedError` if the task was given up, and `TimeoutError` if it is not done in time.
+        Raise `TaskFailedError` if the task was discarded or cancelled, and `TimeoutError` on timeout.
         """
         deadline = deadline_after(timeout)
         left = WAIT_SECONDS_MAX
@@ -269,9 +267,9 @@ class TaskOperations(BaseClient):
         limit: int | None = 100,
         full: bool = False,
     ) -> Flow[list[Task]]:
-        """Return the first tasks of a queue, in order of creation, or all without a limit.
+        """List up to `limit` tasks of a queue in creation order, or all if it is None.
 
-        With `labels`, only those that have all of them. Only `full` ones have a payload and a result.
+        A task must have all given `labels`. `full` includes payloads and results.
         """
         query: dict[str, object] = {"view": "FULL" if full else "BASIC"}
         if states:
@@ -283,12 +281,11 @@ class TaskOperations(BaseClient):
 
 
 def _progress(task: Task) -> dict[str, object]:
-    """Return what goes with an extend. A store of an earlier version knows no progress."""
+    """Omit an empty progress, because older stores reject the field."""
     return {"progress": task.progress} if task.progress else {}
 
 
 def _as_list(given: str | Iterable[str]) -> list[str]:
-    """Return the words as a list. A single one may stand alone."""
     return [given] if isinstance(given, str) else list(given)
 
 

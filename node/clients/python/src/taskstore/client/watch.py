@@ -1,4 +1,4 @@
-"""Follows the records under a prefix."""
+"""Watches the records under a key prefix."""
 
 from __future__ import annotations
 
@@ -12,21 +12,21 @@ if TYPE_CHECKING:
     from taskstore.transport.retry import Flow
 
 WAIT_SECONDS = 30.0
-"""How long one request waits for a change."""
+"""Long-poll time of one request."""
 
 
 class Watch:
-    """The records whose keys start with a prefix, as the store has told them."""
+    """A local copy of the records under a prefix."""
 
     def __init__(self, store: RecordOperations, prefix: str) -> None:
         self._store = store
         self._prefix = prefix
         self._records: dict[str, Record] = {}
-        # The place of the next changes. None before the first list.
+        # None until the first list.
         self.after: Position | None = None
 
     def newest(self) -> Flow[dict[str, Record]]:
-        """Return all records by their keys: at once, and then each time that some have changed."""
+        """Return all records by key: immediately on the first call, then after each change."""
         while self.after is not None:
             try:
                 request = RecordOperations.changes(self._store, self.after, wait=WAIT_SECONDS)
@@ -34,7 +34,7 @@ class Watch:
             except StoreError as error:
                 if error.reason != "COMPACTED":
                     raise
-                # The store has forgotten what was deleted meanwhile, so only a list tells what is left.
+                # The tombstones were compacted, so only a new list shows what was deleted.
                 break
             for record, removed in changes:
                 if removed:

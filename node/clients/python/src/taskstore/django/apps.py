@@ -1,4 +1,4 @@
-"""Names the app, which brings the command of the worker."""
+"""The Django app that provides the `taskstore_worker` command."""
 
 from django.apps import AppConfig
 

@@ -1,4 +1,4 @@
-"""The backend: puts tasks of Django into the store, and reads what became of them."""
+"""The backend: enqueues Django tasks and reads their results."""
 
 from __future__ import annotations
 
@@ -26,21 +26,21 @@ if TYPE_CHECKING:
 STORE_OPTIONS = SETTING_NAMES | {"deadline"}
 TASK_OPTIONS = frozenset({"attempts_max", "lease"})
 PRIORITIES = 10
-"""The store has priorities from 0, which comes first, to 9."""
+"""The store's priorities run from 0 (highest) to 9."""
 STATUSES = {
     "RUNNING": TaskResultStatus.RUNNING,
     "COMPLETED": TaskResultStatus.SUCCESSFUL,
     "DISCARDED": TaskResultStatus.FAILED,
     "CANCELLED": TaskResultStatus.FAILED,
 }
-"""What Django calls the states of the store. In all others, the task waits."""
+"""All other states map to READY."""
 
 
 class Backend(BaseTaskBackend):
-    """Keeps tasks in a store.
+    """Stores Django tasks in TaskStore.
 
-    `OPTIONS` has the arguments of `Store`, and `attempts_max` and `lease` for all tasks. Without
-    `attempts_max`, a task that raises an exception is not tried again.
+    `OPTIONS` takes the arguments of `Store`, plus `attempts_max` and `lease` for all tasks. Without
+    `attempts_max`, a failed task is not retried.
     """
 
     supports_defer = True
@@ -53,16 +53,16 @@ class Backend(BaseTaskBackend):
         unknown = self.options.keys() - STORE_OPTIONS - TASK_OPTIONS
         if unknown:
             known = ", ".join(sorted(STORE_OPTIONS | TASK_OPTIONS))
-            message = f"TASKS[{alias!r}] has an unknown option {min(unknown)!r}; there are {known}"
+            message = f"TASKS[{alias!r}] has an unknown option {min(unknown)!r}; valid options are {known}"
             raise ImproperlyConfigured(message)
 
     @cached_property
     def store(self) -> Store:
-        """The client, which threads share."""
+        """The client, shared by all threads."""
         return Store(**{name: value for name, value in self.options.items() if name in STORE_OPTIONS})
 
     def enqueue(self, task: Any, args: Any, kwargs: Any) -> Any:
-        """Create a task in the store. It is not read back, so that the right to create is enough."""
+        """Create a task. It is not read back, so the `Create` permission is enough."""
         self.validate_task(task)
         payload = {**describe_task(task), "args": normalize_json(args), "kwargs": normalize_json(kwargs)}
         options = {
@@ -100,8 +100,8 @@ class Backend(BaseTaskBackend):
             raise TaskResultDoesNotExist(result_id) from None
 
     def read(self, stored: Task) -> Any:
-        """Return a task of the store as Django sees it."""
-        # A completed task has no payload any more, so the worker writes into the result what Django asks for.
+        """Convert a stored task to a Django `TaskResult`."""
+        # A completed task has no payload, so the worker copies what Django needs into the result.
         done = stored.result if stored.state == "COMPLETED" else None
         description = done or stored.payload
         if not isinstance(description, dict) or "task" not in description:
@@ -126,7 +126,7 @@ class Backend(BaseTaskBackend):
         return result
 
     def _task(self, description: dict[str, Any]) -> Any:
-        """Return a task as it was enqueued, or as it is declared if the settings no longer allow that."""
+        """Return the task as it was enqueued, or as declared if the settings no longer allow that."""
         task = import_string(description["task"])
         using = {**description.get("using", {}), "backend": self.alias}
         if using.get("run_after"):
@@ -137,19 +137,19 @@ class Backend(BaseTaskBackend):
 
 
 def describe_task(task: Any) -> dict[str, Any]:
-    """Return the name of a task, and what `using` may have changed. The store has that only roughly."""
+    """Return a task's path and its exact `using` options, which the store's own fields only approximate."""
     run_after = task.run_after and task.run_after.isoformat()
     using = {"queue_name": task.queue_name, "priority": task.priority, "run_after": run_after}
     return {"task": task.module_path, "using": using}
 
 
 def _priority(priority: int) -> int:
-    """Return the priority in the store. Django has more of them, and the highest comes first."""
+    """Map Django's wider range, where larger is more urgent, to the store's priorities."""
     return int((TASK_MAX_PRIORITY - priority) * PRIORITIES // (TASK_MAX_PRIORITY - TASK_MIN_PRIORITY + 1))
 
 
 def _error(text: str) -> Any:
-    """Read the error that the worker wrote: the path of the exception's class, and then the traceback."""
+    """Parse an error written by the worker: the exception's class path, then the traceback."""
     path, _, traceback = text.partition("\n")
     is_path = traceback and all(word.isidentifier() for word in path.split("."))
     return TaskError(

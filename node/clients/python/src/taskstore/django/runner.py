@@ -1,4 +1,4 @@
-"""Runs a task of Django for the worker."""
+"""Runs a Django task in the worker."""
 
 from __future__ import annotations
 
@@ -26,16 +26,16 @@ if TYPE_CHECKING:
 log = logging.getLogger("taskstore")
 
 TRACEBACK_CHARACTERS_MAX = 3_500
-"""The end of a traceback says most, and the store keeps 4,096 bytes."""
+"""The store keeps 4,096 bytes, and the end of a traceback is the most useful part."""
 
 
 def run(backend: Backend, worker: str, stored: Task) -> dict[str, Any]:
-    """Run the function of a task. Return what the store keeps."""
+    """Run a task's function, and return the result to store."""
     started = timezone.now()
     try:
         result = backend.read(stored)
     except Exception as error:
-        # Another version of the app may know the task, so it stays in the store and can be run again.
+        # Another version of the app may know this task, so dead-letter it for a later retry.
         message = f"this app cannot read the task: {error!r}"
         raise Failure(message, discard=True) from error
     for name, value in {"status": TaskResultStatus.RUNNING, "started_at": started}.items():
@@ -47,7 +47,7 @@ def run(backend: Backend, worker: str, stored: Task) -> dict[str, Any]:
     try:
         context = [TaskContext(task_result=result)] if result.task.takes_context else []
         value = normalize_json(result.task.call(*context, *result.args, **result.kwargs))
-    except Release:  # The task is given back, to be run later.
+    except Release:  # Not a failure: the task runs again later.
         raise
     except BaseException as error:
         _finish(backend, result, TaskResultStatus.FAILED)
@@ -64,7 +64,7 @@ def run(backend: Backend, worker: str, stored: Task) -> dict[str, Any]:
     _finish(backend, result, TaskResultStatus.SUCCESSFUL)
     kept = {**describe_task(result.task), "value": value, "started": started.isoformat(), "worker": worker}
     arguments = {"args": result.args, "kwargs": result.kwargs}
-    # The value is worth more than the arguments if there is no room for both.
+    # If both do not fit, keep the return value and drop the arguments.
     fits = len(json.dumps({**kept, **arguments}).encode()) < COMPLETE_RESULT_BYTES_MAX
     return {**kept, **(arguments if fits else {"args": [], "kwargs": {}})}
 

@@ -1,4 +1,4 @@
-"""Names of queues in other libraries, as names that the store takes."""
+"""Maps Celery and Django queue names to valid TaskStore queue names."""
 
 from __future__ import annotations
 
@@ -10,10 +10,7 @@ HASH_CHARACTERS = 10
 
 
 def to_queue_name(name: str) -> str:
-    """Return the name of a queue in the store.
-
-    Most names are the same. One with other characters, or a longer one, is shortened and gets a hash.
-    """
+    """Return a valid name unchanged. Sanitize and shorten any other, and append a hash."""
     if re.fullmatch(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,62}", name):
         return name
     digest = hashlib.sha256(name.encode(errors="surrogatepass")).hexdigest()[:HASH_CHARACTERS]

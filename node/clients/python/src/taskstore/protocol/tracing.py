@@ -1,6 +1,6 @@
-"""Traces go with tasks, if the program has OpenTelemetry.
+"""OpenTelemetry trace propagation, if it is installed.
 
-A create carries the trace of the program, and each attempt is a span of it.
+A new task carries the current trace context, and each attempt is a span in that trace.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ TRACE_FIELDS = ("traceparent", "tracestate")
 
 
 def current_trace_fields() -> dict[str, str]:
-    """Return the fields with which a new task belongs to the current trace, if there is one."""
+    """Return the task fields that carry the current trace context, if there is one."""
     fields: dict[str, str] = {}
     if HAS_OPENTELEMETRY:
         PROPAGATOR.inject(fields)
@@ -36,13 +36,13 @@ def current_trace_fields() -> dict[str, str]:
 
 
 def may_be_trace_rejection(error: StoreError) -> bool:
-    """Tell whether the store may be below feature level 5, or of a version that does not know the fields."""
+    """Return whether the error may come from a store without tracing (below feature level 5)."""
     is_unknown = error.reason == "INVALID_FIELD" and any(name in error.detail for name in TRACE_FIELDS)
     return is_unknown or error.reason == "FEATURE_NOT_ACTIVE"
 
 
 def without_trace(body: Any) -> Any:
-    """Return the body of a request without traces. Payloads are Base64 in it, so they stay as they are."""
+    """Return a request body without trace fields. Payloads are Base64, so they are unaffected."""
     if isinstance(body, dict):
         return {name: without_trace(value) for name, value in body.items() if name not in TRACE_FIELDS}
     return [without_trace(item) for item in body] if isinstance(body, list) else body
@@ -50,7 +50,7 @@ def without_trace(body: Any) -> Any:
 
 @contextmanager
 def attempt_span(task: Task) -> Iterator[None]:
-    """Do the work of a task within its trace. An error that leaves it marks the span as failed."""
+    """Run an attempt in a span of the task's trace. An exception marks the span as failed."""
     if not HAS_OPENTELEMETRY:
         yield
         return

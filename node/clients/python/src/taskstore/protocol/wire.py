@@ -1,4 +1,4 @@
-"""How values of Python travel: payloads as bytes, times as milliseconds."""
+"""Converts Python values to and from the wire: payloads are bytes, times are milliseconds."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class FailedAttempt(NamedTuple):
 
 
 def encode(value: object) -> bytes:
-    """Return bytes as they are, None as nothing, and anything else as JSON."""
+    """Encode a payload: bytes unchanged, None as empty, and anything else as JSON."""
     if value is None:
         return b""
     if isinstance(value, bytes | bytearray | memoryview):
@@ -39,12 +39,12 @@ def encode(value: object) -> bytes:
     try:
         return _to_json(value).encode()
     except UnicodeEncodeError:
-        # Names of files can have characters that UTF-8 lacks. JSON has an escape for them.
+        # File names can contain lone surrogates, which only JSON escapes can represent.
         return _to_ascii(value).encode()
 
 
 def decode(data: bytes, content_type: str) -> Any:
-    """Return what `encode` was given. Bytes that are no JSON stay bytes, whatever the content type says."""
+    """Reverse `encode`. Invalid JSON is returned as bytes, whatever the content type."""
     if not data:
         return None
     if is_json(content_type):
@@ -56,24 +56,24 @@ def decode(data: bytes, content_type: str) -> Any:
 
 
 def is_json(content_type: str) -> bool:
-    """Tell whether the content type is one of JSON."""
+    """Return whether the content type is JSON."""
     essence = content_type.partition(";")[0].strip().lower()
     return essence in {JSON_TYPE, "text/json"} or essence.endswith("+json")
 
 
 def to_base64(data: bytes) -> str:
-    """Return the form that bytes have in a body."""
+    """Encode bytes for a JSON body."""
     return base64.b64encode(data).decode()
 
 
 def milliseconds(length: Seconds) -> int:
-    """Return a length of time as the store counts it."""
+    """Convert a duration to milliseconds."""
     seconds = length.total_seconds() if isinstance(length, timedelta) else length
     return round(seconds * 1_000)
 
 
 def to_fields(options: Mapping[str, Any]) -> dict[str, Any]:
-    """Return options as the fields of a request."""
+    """Convert keyword options to request fields."""
     fields = dict(options)
     for name in LENGTHS.keys() & fields.keys():
         fields[LENGTHS[name]] = milliseconds(fields.pop(name))
@@ -83,7 +83,7 @@ def to_fields(options: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def to_options(fields: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the fields of an answer as options. Lengths of time are seconds."""
+    """Convert response fields to keyword options, with durations in seconds."""
     options = dict(fields)
     for name, field in LENGTHS.items():
         if field in fields:
@@ -92,29 +92,29 @@ def to_options(fields: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def deadline_after(wait: Seconds | None) -> float:
-    """Return the time of the monotonic clock at which a wait ends. One without a length never ends."""
+    """Return a deadline on the monotonic clock. None means no deadline."""
     return float("inf") if wait is None else time.monotonic() + milliseconds(wait) / 1_000
 
 
 def unix_ms(when: datetime | Seconds) -> int:
-    """Return a moment, or a delay from now, as Unix time in milliseconds."""
+    """Convert a time, or a delay from now, to Unix milliseconds."""
     if isinstance(when, datetime):
         return round(when.timestamp() * 1_000)
     return time.time_ns() // 1_000_000 + milliseconds(when)
 
 
 def moment(ms: int) -> datetime | None:
-    """Return the time that the store gave, or None for 0."""
+    """Convert Unix milliseconds to a datetime, and 0 to None."""
     return datetime.fromtimestamp(ms / 1_000, timezone.utc) if ms else None
 
 
 def failed_attempts(errors: list[Any]) -> list[FailedAttempt]:
-    """Read the JSON form of the errors of a task."""
+    """Parse the error history of a task."""
     return [FailedAttempt(when, error["message"]) for error in errors if (when := moment(error["failed_ms"]))]
 
 
 def new_id() -> str:
-    """Return a new UUIDv7. The store refuses one that is a day old, because its task may be forgotten."""
+    """Return a new UUIDv7. The store rejects one older than a day, as it may no longer deduplicate it."""
     bits = time.time_ns() // 1_000_000 << 80 | int.from_bytes(os.urandom(10), "big")
     bits = bits & ~(0xF << 76) | 0x7 << 76  # version
     bits = bits & ~(0x3 << 62) | 0x2 << 62  # variant

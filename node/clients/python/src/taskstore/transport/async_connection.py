@@ -1,4 +1,4 @@
-"""Connections for programs on asyncio."""
+"""Connections for asyncio."""
 
 from __future__ import annotations
 
@@ -16,25 +16,25 @@ if TYPE_CHECKING:
     from .settings import Settings
 
 HAPPY_EYEBALLS_SECONDS = 0.25
-"""After this time without a connection, the next address of the member is tried, too."""
+"""Delay before the member's next IP address is tried in parallel."""
 
 
 class AsyncConnection(asyncio.Protocol):
-    """One connection, for one attempt at a time."""
+    """A connection that carries one request at a time."""
 
     idle_since = 0.0
     _transport: asyncio.Transport
     _pending: tuple[Parser[ParsedResponse], asyncio.Future[ParsedResponse]] | None = None
-    """The reader of the next answer, and the future that gets the answer."""
+    """The parser and the future of the response in flight."""
     _reads = 0
-    """How many pieces have arrived."""
+    """Number of reads so far, to detect a stalled response."""
     _timer: asyncio.TimerHandle | None = None
 
     @classmethod
     async def open(cls, attempt: Attempt, settings: Settings) -> AsyncConnection:
         """Connect to a member."""
         url = urlsplit(attempt.member)
-        # Mounted certificates are replaced some day, so each connection reads them again.
+        # Certificates rotate, so every connection reloads them.
         ssl_context = settings.ssl_context() if url.scheme == "https" else None
         opening = asyncio.get_running_loop().create_connection(
             cls,
@@ -48,14 +48,14 @@ class AsyncConnection(asyncio.Protocol):
         try:
             return (await asyncio.wait_for(opening, seconds))[1]
         except asyncio.TimeoutError:
-            raise TimeoutError(f"{attempt.member} has accepted no connection in time") from None
+            raise TimeoutError(f"connection to {attempt.member} timed out") from None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Keep the transport."""
         self._transport = cast("asyncio.Transport", transport)
 
     def data_received(self, data: bytes) -> None:
-        """Read a piece of the answer. Bytes after its end belong to nobody, so they close the connection."""
+        """Feed the parser. Unsolicited bytes close the connection."""
         self._reads += 1
         if self._pending is None or self._pending[1].done():
             self._transport.abort()
@@ -63,7 +63,7 @@ class AsyncConnection(asyncio.Protocol):
             self._read(data)
 
     def connection_lost(self, error: Exception | None) -> None:
-        """End the answer, or the wait for it."""
+        """Finish or fail the response in flight."""
         if isinstance(error, OSError):
             self._fail(error)
         else:
@@ -85,7 +85,7 @@ class AsyncConnection(asyncio.Protocol):
             self._pending[1].set_exception(error)
 
     async def request(self, attempt: Attempt) -> ParsedResponse:
-        """Send a request, and wait for its answer."""
+        """Send a request and wait for the response."""
         received: asyncio.Future[ParsedResponse] = asyncio.get_running_loop().create_future()
         parser = parse_response()
         next(parser)
@@ -103,26 +103,26 @@ class AsyncConnection(asyncio.Protocol):
                 self._timer.cancel()
 
     def _check_progress(self, attempt: Attempt, before: tuple[int, int] | None) -> None:
-        """End the attempt if nothing has moved since the last look, or if its time is over."""
+        """Time out if no bytes have moved since the last check, or the deadline has passed."""
         now = self._reads, self._transport.get_write_buffer_size()
         left = attempt.end - time.monotonic()
         if now == before or left <= 0:
-            self._fail(TimeoutError("the member has not answered in time"))
+            self._fail(TimeoutError("timed out waiting for a response"))
         else:
             loop = asyncio.get_running_loop()
             self._timer = loop.call_later(min(attempt.timeout, left), self._check_progress, attempt, now)
 
     def is_open(self) -> bool:
-        """Tell whether the member has not closed the connection."""
+        """Return whether the connection is still open."""
         return not self._transport.is_closing()
 
     def close(self) -> None:
-        """Close the connection. An attempt that goes on gets no answer."""
+        """Close the connection, failing any request in flight."""
         self._transport.abort()
 
 
 class AsyncConnections:
-    """The open connections of one event loop."""
+    """The connection pool of one event loop."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, settings: Settings) -> None:
         self.loop = loop
@@ -130,7 +130,7 @@ class AsyncConnections:
         self._idle: IdlePool[AsyncConnection] = IdlePool()
 
     async def send(self, attempt: Attempt) -> Response | NoResponse:
-        """Make an attempt, on an unused connection if there is one."""
+        """Send one attempt, reusing an idle connection if possible."""
         try:
             connection = self._idle.take(attempt.member) or await AsyncConnection.open(
                 attempt, self._settings
@@ -150,6 +150,6 @@ class AsyncConnections:
         return response
 
     async def close(self) -> None:
-        """Close all connections. Those in use are closed after their attempt."""
+        """Close idle connections now, and the others when their request ends."""
         self._idle.close()
-        await asyncio.sleep(0)  # The event loop closes the sockets in its next round.
+        await asyncio.sleep(0)  # The event loop closes the sockets in its next iteration.

@@ -1,4 +1,4 @@
-"""The token by which a program shows a store who it is. Kubernetes mounts it, and replaces it in time."""
+"""Bearer token authentication. Kubernetes mounts the token file and rotates it."""
 
 from __future__ import annotations
 
@@ -11,19 +11,16 @@ from urllib.parse import urlsplit
 from taskstore.errors import error_for
 
 DEFAULT_PATH = "/var/run/secrets/taskstore/token"
-"""Where the token is if nobody says so. The operator mounts it there beside a member."""
+"""Where the operator mounts the token in sidecar mode."""
 
 
 def auth_header(file: str | None, url: str) -> dict[str, str]:
-    """Return the header with the token that is in the file now, if there is one.
-
-    Nothing is shown where others could read it on its way.
-    """
+    """Return the authorization header, if there is a token. It is sent only over TLS or loopback."""
     name = file or DEFAULT_PATH
     if not _is_secure(url) or not os.access(name, os.R_OK):
         return {}
     try:
-        found = os.stat(name)  # noqa: PTH116  A `Path` takes five times as long, at each call.
+        found = os.stat(name)  # noqa: PTH116  `Path` is five times slower, on every request.
         token = _read(name, found.st_ino, found.st_mtime_ns, found.st_size)
     except OSError:
         return {}
@@ -36,7 +33,7 @@ def auth_header(file: str | None, url: str) -> dict[str, str]:
 
 @lru_cache(maxsize=16)
 def _read(name: str, *_version: int) -> str:
-    """Return what is in this version of a file."""
+    """Read the file. The version is only part of the cache key."""
     return Path(name).read_text(encoding="utf-8").strip()
 
 

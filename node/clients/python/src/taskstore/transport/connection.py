@@ -1,4 +1,4 @@
-"""Connections for threads. An attempt ends when its time is over, whichever step is slow."""
+"""Blocking connections. The deadline covers every step, including DNS and TLS."""
 
 from __future__ import annotations
 
@@ -22,12 +22,12 @@ if TYPE_CHECKING:
     from .settings import Settings
 
 CONNECT_SECONDS = 2.0
-"""How long each address of a member may take to accept a connection."""
+"""Connect timeout for each IP address."""
 READ_BYTES = 64 << 10
 
 
 class Connection:
-    """One connection, for one attempt at a time."""
+    """A connection that carries one request at a time."""
 
     def __init__(self, sock: socket.socket) -> None:
         self._socket = sock
@@ -38,10 +38,10 @@ class Connection:
 
     @classmethod
     def open(cls, attempt: Attempt, settings: Settings) -> Connection:
-        """Connect to the first address of a member that answers."""
+        """Connect to the first IP address of the member that accepts."""
         url = urlsplit(attempt.member)
         host, port = url.hostname or "", url.port or 0
-        failure = OSError(f"the name {host} has no address")
+        failure = OSError(f"{host} resolves to no address")
         for address in _resolve(host, port, attempt.end - time.monotonic()):
             try:
                 sock = socket.create_connection((address, port), min(CONNECT_SECONDS, _step_timeout(attempt)))
@@ -52,7 +52,7 @@ class Connection:
                 sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 if url.scheme == "https":
                     sock.settimeout(min(CONNECT_SECONDS, _step_timeout(attempt)))
-                    # Mounted certificates are replaced some day, so each connection reads them again.
+                    # Certificates rotate, so every connection reloads them.
                     name = settings.server_name or host
                     sock = settings.ssl_context().wrap_socket(sock, server_hostname=name)
             except BaseException:
@@ -62,18 +62,17 @@ class Connection:
         raise failure
 
     def is_open(self) -> bool:
-        """Tell whether the member has not closed the connection. Nothing else arrives on an unused one."""
+        """Return whether the connection is still open. An idle socket is readable only at EOF."""
         return not self._is_readable()
 
     def _set_timeout(self, attempt: Attempt) -> None:
-        """Give the next step its time."""
         seconds = _step_timeout(attempt)
         if seconds != self._seconds:
             self._seconds = seconds
             self._socket.settimeout(seconds)
 
     def request(self, attempt: Attempt) -> ParsedResponse:
-        """Send a request, and wait for its answer."""
+        """Send a request and wait for the response."""
         unsent = memoryview(encode_request(attempt))
         try:
             while unsent:
@@ -82,7 +81,7 @@ class Connection:
         except TimeoutError:
             raise
         except OSError:
-            pass  # A member that refuses a request may answer before it has read all of it.
+            pass  # A member may reject a request before reading all of it, so look for a response.
         parser = parse_response()
         next(parser)
         while True:
@@ -94,8 +93,7 @@ class Connection:
 
 
 def _readable_check(sock: socket.socket) -> Callable[[], object]:
-    """Return a function that tells whether something has arrived."""
-    if not hasattr(select, "poll"):  # Elsewhere than on Windows, `select` takes only small numbers of files.
+    if not hasattr(select, "poll"):  # Windows has no `poll`. Elsewhere `select` fails on high descriptors.
         return lambda: select.select([sock], [], [], 0)[0]
     poll = select.poll()
     poll.register(sock, select.POLLIN)
@@ -103,7 +101,7 @@ def _readable_check(sock: socket.socket) -> Callable[[], object]:
 
 
 class Connections:
-    """The open connections of one process."""
+    """The connection pool of one process."""
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
@@ -111,7 +109,7 @@ class Connections:
         self.close = self._idle.close
 
     def send(self, attempt: Attempt) -> Response | NoResponse:
-        """Make an attempt, on an unused connection if there is one."""
+        """Send one attempt, reusing an idle connection if possible."""
         try:
             connection = self._idle.take(attempt.member) or Connection.open(attempt, self._settings)
         except OSError as error:
@@ -130,7 +128,7 @@ class Connections:
 
 
 def no_response(error: OSError, kind: TransportFailure) -> NoResponse:
-    """Return what a failed attempt means."""
+    """Classify a socket error."""
     if isinstance(error, ssl.SSLError) and not isinstance(
         error, ssl.SSLEOFError | ssl.SSLZeroReturnError | ssl.SSLSyscallError
     ):
@@ -139,18 +137,14 @@ def no_response(error: OSError, kind: TransportFailure) -> NoResponse:
 
 
 def _step_timeout(attempt: Attempt) -> float:
-    """Return how long the next step of an attempt may take."""
     left = attempt.end - time.monotonic()
     if left <= 0:
-        raise TimeoutError("the time for the attempt is over")
+        raise TimeoutError("the request timed out")
     return min(attempt.timeout, left)
 
 
 def _resolve(host: str, port: int, seconds: float) -> list[str]:
-    """Return the addresses of a host.
-
-    The system's look-up of a name knows no time limit, so a thread of its own waits for it.
-    """
+    """Return the IP addresses of a host. `getaddrinfo` has no timeout, so it runs in a thread."""
     with suppress(socket.gaierror):
         socket.getaddrinfo(host, port, flags=socket.AI_NUMERICHOST)
         return [host]
@@ -167,7 +161,7 @@ def _resolve(host: str, port: int, seconds: float) -> list[str]:
     try:
         response = results.get(timeout=max(seconds, 0))
     except Empty:
-        raise TimeoutError(f"no name server has answered where {host} is") from None
+        raise TimeoutError(f"DNS lookup of {host} timed out") from None
     if isinstance(response, OSError):
         raise response
     return response

@@ -1,4 +1,4 @@
-"""HTTP/1.1 for clients of a store: writes requests and reads answers. Connections are opened elsewhere."""
+"""Encodes HTTP/1.1 requests and parses responses, without any I/O."""
 
 from __future__ import annotations
 
@@ -13,25 +13,25 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 HEAD_BYTES_MAX = 64 << 10
-"""Longest status line with headers, and longest line between the chunks of a body."""
+"""Limit for the response head, and for each chunk size line."""
 INFORMATIONAL = range(100, 200)
-"""Answers with such a status come before the real one."""
+"""Interim responses, which precede the final one."""
 WITHOUT_BODY = frozenset({204, 304})
 
 Parser: TypeAlias = "Generator[None, bytes, T]"
-"""Takes what arrives, piece by piece. An empty piece is the end of the connection."""
+"""Receives bytes as they arrive. Empty bytes mean EOF."""
 
 
 class ParsedResponse(NamedTuple):
-    """An answer that is complete."""
+    """A complete response."""
 
     response: Response
     must_close: bool
-    """Whether the connection is of no further use."""
+    """True if the connection cannot be reused."""
 
 
 def encode_request(attempt: Attempt) -> bytes:
-    """Return a request with its headers and body in one piece."""
+    """Return the request line, headers and body."""
     lines = [f"{attempt.method} {attempt.path} HTTP/1.1", f"host: {attempt.member.partition('://')[2]}"]
     lines += [f"{name}: {value}" for name, value in attempt.headers.items()]
     if attempt.content is not None:
@@ -40,7 +40,7 @@ def encode_request(attempt: Attempt) -> bytes:
 
 
 def parse_response() -> Parser[ParsedResponse]:
-    """Read one answer."""
+    """Parse one response."""
     rest = yield from _read_more()
     status = INFORMATIONAL.start
     while status in INFORMATIONAL:
@@ -48,7 +48,7 @@ def parse_response() -> Parser[ParsedResponse]:
         first, *lines = head.decode("latin-1").split("\r\n")
         version, _, status_text = first.partition(" ")
         if not version.startswith("HTTP/1.") or not status_text[:3].isdecimal():
-            raise ConnectionError(f"the answer is not one of HTTP/1.1: {first[:80]!r}")
+            raise ConnectionError(f"the response is not HTTP/1.1: {first[:80]!r}")
         status = int(status_text[:3])
     headers = {}
     for line in lines:
@@ -68,16 +68,16 @@ def parse_response() -> Parser[ParsedResponse]:
 
 
 def _read_until(delimiter: bytes, rest: bytes) -> Parser[tuple[bytes, bytes]]:
-    """Return what comes before a mark, and after it."""
+    """Return the bytes before and after the delimiter."""
     while (end := rest.find(delimiter)) < 0:
         if len(rest) > HEAD_BYTES_MAX:
-            raise ConnectionError(f"the answer has headers of more than {HEAD_BYTES_MAX} bytes")
+            raise ConnectionError(f"the response headers exceed {HEAD_BYTES_MAX} bytes")
         rest += yield from _read_more()
     return rest[:end], rest[end + len(delimiter) :]
 
 
 def _read_exactly(size: int, rest: bytes) -> Parser[tuple[bytes, bytes]]:
-    """Return `size` bytes, and what comes after them."""
+    """Return `size` bytes and the remainder."""
     parts, missing = [rest], size - len(rest)
     while missing > 0:
         parts.append((yield from _read_more()))
@@ -87,7 +87,7 @@ def _read_exactly(size: int, rest: bytes) -> Parser[tuple[bytes, bytes]]:
 
 
 def _read_chunked(rest: bytes) -> Parser[tuple[bytes, bytes]]:
-    """Return a body that comes in chunks, each after its size, and what comes after the body."""
+    """Return a chunked body and the remainder."""
     chunks = []
     size = -1
     while size:
@@ -96,13 +96,12 @@ def _read_chunked(rest: bytes) -> Parser[tuple[bytes, bytes]]:
         if size:
             chunk, rest = yield from _read_exactly(size + 2, rest)
             chunks.append(chunk[:-2])
-    while line:  # Headers may follow, up to an empty line.
+    while line:  # Skip the trailers.
         line, rest = yield from _read_until(b"\r\n", rest)
     return b"".join(chunks), rest
 
 
 def _read_to_eof(rest: bytes) -> Parser[bytes]:
-    """Return a body that goes on until the connection ends."""
     parts = [rest]
     while data := (yield):
         parts.append(data)
@@ -112,7 +111,7 @@ def _read_to_eof(rest: bytes) -> Parser[bytes]:
 def _read_more() -> Parser[bytes]:
     data = yield
     if not data:
-        raise ConnectionError("the connection was closed before the end of the answer")
+        raise ConnectionError("the connection closed before the end of the response")
     return data
 
 
@@ -120,4 +119,4 @@ def _parse_size(text: str, base: int) -> int:
     if text.isalnum() and text.isascii():
         with suppress(ValueError):
             return int(text, base)
-    raise ConnectionError(f"the answer has a body of {text[:80]!r} bytes")
+    raise ConnectionError(f"the response has an invalid body length {text[:80]!r}")

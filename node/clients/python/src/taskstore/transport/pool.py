@@ -1,4 +1,4 @@
-"""Connections that wait for their next request."""
+"""The pool of idle connections."""
 
 from __future__ import annotations
 
@@ -8,18 +8,17 @@ from collections import defaultdict, deque
 from typing import Generic, Protocol, TypeVar
 
 IDLE_SECONDS = 5.0
-"""How long an unused connection stays open."""
 IDLE_MAX = 100
-"""How many unused connections to one member stay open."""
+"""Idle connections kept per member."""
 
 
 class Closable(Protocol):
-    """A connection of either client."""
+    """A blocking or asyncio connection."""
 
     idle_since: float
 
     def is_open(self) -> bool:
-        """Tell whether the member has not closed the connection."""
+        """Return whether the connection is still open."""
 
     def close(self) -> None:
         """Close the connection."""
@@ -29,7 +28,7 @@ C = TypeVar("C", bound=Closable)
 
 
 class IdlePool(Generic[C]):
-    """The unused connections of a client, by member. The one that was used last is used next."""
+    """Idle connections by member, reused in LIFO order."""
 
     def __init__(self) -> None:
         self._connections: defaultdict[str, deque[C]] = defaultdict(deque)
@@ -37,7 +36,7 @@ class IdlePool(Generic[C]):
         self._is_closed = False
 
     def take(self, member: str) -> C | None:
-        """Return a connection, if there is one that is open."""
+        """Return an open connection, if there is one."""
         while True:
             with self._lock:
                 idle = self._connections[member]
@@ -49,7 +48,7 @@ class IdlePool(Generic[C]):
             connection.close()
 
     def keep(self, member: str, connection: C) -> None:
-        """Keep a connection, and close those that nobody has used for long."""
+        """Return a connection to the pool, and close expired ones."""
         connection.idle_since = now = time.monotonic()
         with self._lock:
             idle = self._connections[member]
@@ -60,7 +59,7 @@ class IdlePool(Generic[C]):
                 idle.popleft().close()
 
     def close(self) -> None:
-        """Close all, and from now on each that comes back."""
+        """Close all idle connections, and any that are returned later."""
         with self._lock:
             self._is_closed = True
             for idle in self._connections.values():

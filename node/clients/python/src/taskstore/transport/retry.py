@@ -1,11 +1,10 @@
-"""Sends a request until the store has answered it.
+"""Retries and failover.
 
-Every request takes effect once: a create by its id, a claim by its claim id, a settle by its token. The ids
-are in the request before its first attempt, so an attempt whose outcome is unknown may be sent again, to
-another member.
+Every request is idempotent: a create by its task id, a claim by its claim id, a settle by its lease token.
+The ids are set before the first attempt, so a request with an unknown outcome can be retried on any member.
 
-Generators make all decisions: they yield each attempt or pause, and get the answer back. `Store` and
-`AsyncStore` only carry that out, so both behave alike.
+The logic does no I/O. Generators yield each attempt or delay and receive the response, so that `Store` and
+`AsyncStore` behave the same.
 """
 
 from __future__ import annotations
@@ -30,19 +29,19 @@ to_json = json.JSONEncoder(ensure_ascii=False, allow_nan=False).encode
 
 INCARNATION_HEADER = "taskstore-incarnation"
 ATTEMPT_SECONDS = 5.0
-"""After this time without an answer, the next member is asked, and before half of the deadline is over."""
+"""Timeout of one attempt before failing over. Capped at half of the deadline."""
 REQUEST_BYTES_MAX = 8 << 20
-"""The store closes the connection on which more comes, without an answer."""
+"""The store closes the connection without a response if a request is larger."""
 BACKOFF_SECONDS_MIN = 0.02
 BACKOFF_SECONDS_MAX = 0.5
 WARN_AFTER_SECONDS = 1.0
-"""After this time without success, a warning says what is wrong."""
+"""A request that is still failing after this long logs one warning."""
 
 
 class Request(NamedTuple):
     """A request to any member.
 
-    `wait` is how many seconds the store may wait before it answers. `seconds` is a deadline of its own.
+    `wait` is the long-poll time, and `seconds` an optional shorter deadline, both in seconds.
     """
 
     method: str
@@ -54,7 +53,7 @@ class Request(NamedTuple):
     mutates: bool = True
 
     def encode(self, wait: float) -> tuple[str, bytes | None]:
-        """Return path and body. A repeat asks only for the wait that is left."""
+        """Return the path and body. A retry long-polls only for the remaining time."""
         wait_ms = {"wait_ms": round(wait * 1_000)} if self.wait else {}
         if self.body is None:
             return f"{self.path}?{urlencode({**(self.query or {}), **wait_ms})}", None
@@ -63,32 +62,32 @@ class Request(NamedTuple):
             return self.path, text.encode()
         except UnicodeEncodeError as error:
             found = text[max(error.start - 40, 0) : error.end + 1]
-            message = f"only payloads, results and values may have characters that UTF-8 lacks: {found!r}"
+            message = f"text outside payloads, results and values must be valid UTF-8: {found!r}"
             raise ValueError(message) from None
 
 
 class Attempt(NamedTuple):
-    """One attempt, at one member."""
+    """One attempt at a request, addressed to one member."""
 
     method: str
     member: str
-    """The address of the member as a URL."""
+    """Base URL of the member."""
     path: str
     content: bytes | None
     headers: dict[str, str]
     timeout: float
-    """The seconds that may pass without a sign of the member."""
+    """Inactivity timeout in seconds."""
     end: float
-    """When the attempt has to be over, on the monotonic clock."""
+    """Deadline on the monotonic clock."""
 
     @property
     def url(self) -> str:
-        """The whole address."""
+        """The full URL."""
         return self.member + self.path
 
 
 class Response(NamedTuple):
-    """The answer of a member."""
+    """An HTTP response."""
 
     status: int
     headers: Mapping[str, str]
@@ -96,30 +95,30 @@ class Response(NamedTuple):
 
 
 class TransportFailure(Enum):
-    """The reason for a missing answer."""
+    """Why an attempt got no response."""
 
     NOT_SENT = auto()
-    """No connection was opened. Nothing was done."""
+    """Connecting failed, so the request had no effect."""
     TLS = auto()
-    """TLS failed, as it would again. Nothing was done."""
+    """TLS failed. The request had no effect, and a retry would fail the same way."""
     LOST = auto()
-    """The connection was lost, or the member took too long."""
+    """The connection broke or timed out, so the outcome is unknown."""
 
 
 @dataclass(frozen=True)
 class NoResponse:
-    """An attempt without an answer."""
+    """An attempt that got no response."""
 
     kind: TransportFailure
     text: str
 
 
 Flow: TypeAlias = Generator[Attempt | float, Response | NoResponse | None, T]
-"""Yields attempts, and pauses in seconds. Returns the result."""
+"""Yields attempts to send and delays in seconds, and returns the result."""
 
 
 class RetryDecision(Enum):
-    """The next step after a failed attempt."""
+    """What to do after a failed attempt."""
 
     FINAL = auto()
     RETRY = auto()
@@ -133,14 +132,13 @@ class RequestFailure:
     error: StoreError
     decision: RetryDecision
     may_have_applied: bool = False
-    """The attempt may have taken effect."""
     retry_after: float = 0.0
 
     @classmethod
     def classify(cls, url: str, received: Response | NoResponse | None) -> RequestFailure:
-        """Judge what came back from a member."""
+        """Classify an error response or a transport failure."""
         if not isinstance(received, Response):
-            no_response = received or NoResponse(TransportFailure.LOST, "no answer")
+            no_response = received or NoResponse(TransportFailure.LOST, "no response")
             error = error_for("UNREACHABLE", f"{url}: {no_response.text}")
             decision = (
                 RetryDecision.FINAL if no_response.kind is TransportFailure.TLS else RetryDecision.FAIL_OVER
@@ -150,8 +148,8 @@ class RequestFailure:
         seconds = received.headers.get("retry-after", "")
         retry_after = float(seconds) if seconds.isdecimal() else 0.0
         if not reason:
-            # A proxy answered in place of a member.
-            error = error_for("UNREACHABLE", f"{url} answered {received.status}: {detail}")
+            # The response is from a proxy, not from a member.
+            error = error_for("UNREACHABLE", f"{url} returned {received.status}: {detail}")
             decision = RetryDecision.FAIL_OVER if received.status >= 500 else RetryDecision.FINAL  # noqa: PLR2004
             return cls(error, decision, may_have_applied=decision is RetryDecision.FAIL_OVER)
         decision = RetryDecision.FINAL
@@ -173,15 +171,15 @@ def _parse_problem(response: Response) -> tuple[str, str, dict[str, object]]:
 
 
 class Backoff:
-    """The pauses of one request before each retry."""
+    """Exponential backoff with jitter for one request."""
 
     def __init__(self, members: int) -> None:
-        # Several members may be behind one address, so one retry comes at once even then.
+        # One address may be a load balancer, so allow at least one immediate retry.
         self.members = self.left = max(members - 1, 1)
         self.delay = BACKOFF_SECONDS_MIN
 
     def after(self, failure: RequestFailure) -> float:
-        """Return the next pause. A member that was not asked yet may be ready, so it is asked at once."""
+        """Return the next delay. Failing over to an untried member needs none."""
         if failure.decision is RetryDecision.FAIL_OVER and self.left > 0:
             self.left -= 1
             return 0.0
@@ -192,19 +190,19 @@ class Backoff:
 
 
 class Retrier:
-    """The members behind the addresses of a store, and what is known about them."""
+    """Sends requests to the current member, and fails over to the next one."""
 
     def __init__(self, urls: tuple[str, ...], seconds: float, token_file: str | None = None) -> None:
         self._token_file = token_file
         self._urls = urls
         self._seconds = seconds
-        # Threads may change both numbers at once without harm: the next answer puts them right. A lock that
-        # another thread holds while the process forks would never be free in the new one.
+        # No lock: a race on these numbers is corrected by the next response, while a lock held during a fork
+        # would deadlock the child.
         self._current = 0
         self._incarnation = 0
 
     def send(self, request: Request) -> Flow[Any]:
-        """Return the answer to a request, as JSON."""
+        """Retry a request until it succeeds or its deadline passes. Return the parsed JSON."""
         start = time.monotonic()
         seconds = min(self._seconds, request.seconds)
         deadline = start + seconds + request.wait
@@ -219,7 +217,7 @@ class Retrier:
             url = self._urls[member]
             path, content = request.encode(wait)
             if content and len(content) > REQUEST_BYTES_MAX:
-                detail = f"a request must have at most {REQUEST_BYTES_MAX} bytes, and has {len(content)}"
+                detail = f"the request has {len(content)} bytes, but the limit is {REQUEST_BYTES_MAX}"
                 raise error_for("TOO_LARGE", detail)
             headers = {**self._headers(reconnect), **auth_header(self._token_file, url)}
             received = yield Attempt(request.method, url, path, content, headers, timeout, deadline)
@@ -229,12 +227,12 @@ class Retrier:
                     return json.loads(received.content)
             failure = RequestFailure.classify(url, received)
             if failure.error.reason == "TOKEN_EXPIRED" and not token_reloaded:
-                # The file may have a new token by now.
+                # The token file may have been rotated since it was read.
                 token_reloaded = True
                 continue
             may_have_applied |= request.mutates and failure.may_have_applied
             reconnect = failure.error.reason in {"NO_LEADER", "NOT_READY"}
-            # Another request may have gone on to the next member already.
+            # A concurrent request may have failed over already.
             if failure.decision is RetryDecision.FAIL_OVER and self._current == member:
                 self._current = (member + 1) % len(self._urls)
             pause = backoff.after(failure)
@@ -242,16 +240,16 @@ class Retrier:
             if failure.decision is RetryDecision.FINAL or now + pause >= deadline:
                 raise _unknown_outcome(failure) if may_have_applied else failure.error
             if now - start > WARN_AFTER_SECONDS and not has_warned:
-                log.warning("%s; trying again for %.0f s", failure.error, deadline - now)
+                log.warning("%s; retrying for %.0f s", failure.error, deadline - now)
                 has_warned = True
             yield pause
 
     def _headers(self, reconnect: bool) -> dict[str, str]:  # noqa: FBT001
-        """Return what goes with a request.
+        """Return the request headers.
 
-        With the latest known incarnation, a member of an earlier one refuses the request instead of serving
-        old data. A connection to a member that turned us away is given up, since a Service may lead the next
-        one elsewhere.
+        The incarnation (the cluster's epoch) makes a member from an earlier one reject the request instead of
+        serving stale data. After a member was unavailable, close the connection so that a Service can route
+        the next one elsewhere.
         """
         headers = {"content-type": "application/json"}
         if self._incarnation:
@@ -262,9 +260,9 @@ class Retrier:
 
 
 def _unknown_outcome(failure: RequestFailure) -> StoreError:
-    """Return what to report when an earlier attempt may have taken effect."""
+    """Return the error to raise when an earlier attempt may have taken effect."""
     error = failure.error
     if failure.decision is RetryDecision.FINAL and error.reason not in {"DISK_HIGH_WATER", "UNREACHABLE"}:
         return error
-    text = f"an earlier attempt may have taken effect; the last one: {error.detail}"
+    text = f"an earlier attempt may have taken effect; last error: {error.detail}"
     return OutcomeUnknownError("OUTCOME_UNKNOWN", text, error.facts)

@@ -1,4 +1,4 @@
-"""Where a store is, and which certificates its clients trust and show."""
+"""Connection settings: endpoints, namespace, TLS and credentials."""
 
 from __future__ import annotations
 
@@ -14,24 +14,24 @@ DEFAULT_PORT = 7400
 
 @dataclass(frozen=True, kw_only=True)
 class Settings:
-    """How to reach a store. What is not given comes from the variables of the `taskstore` command."""
+    """How to connect to a store. Defaults come from the same environment variables as for the CLI."""
 
     endpoints: str | tuple[str, ...] = "localhost:7400"
-    """Addresses of the client port, host:port. If a member does not answer, the next one is asked."""
+    """Client endpoints as host:port. Requests fail over in this order."""
     namespace: str = "default"
     ca_file: str | None = None
-    """PEM file with the CA of the store. Without it, only addresses with https:// use TLS."""
+    """PEM file with the store's CA. Without it, only https:// endpoints use TLS."""
     server_name: str | None = None
-    """The name in the store's certificate, if it is not the address's host."""
+    """The name to verify in the server certificate, if it differs from the host."""
     certificate_file: str | None = None
-    """PEM file with your certificate, for a store that asks for one."""
+    """PEM file with the client certificate, for mutual TLS."""
     key_file: str | None = None
     token_file: str | None = None
-    """File with your token, for a store with rules. Without it, the one that the operator mounts is used."""
+    """File with a bearer token. Defaults to the one that the operator mounts."""
 
     @classmethod
     def find(cls, **given: Any) -> Settings:
-        """Return the settings, with `TASKSTORE_ENDPOINTS` for `endpoints` and so on."""
+        """Merge the arguments with the environment: `TASKSTORE_ENDPOINTS` for `endpoints`, and so on."""
         known = {field.name: os.environ.get(f"TASKSTORE_{field.name.upper()}") for field in fields(cls)}
         chosen = {name: given[name] if given.get(name) is not None else known[name] for name in known}
         settings = cls(**{name: value for name, value in chosen.items() if value})
@@ -40,7 +40,7 @@ class Settings:
 
     @property
     def urls(self) -> tuple[str, ...]:
-        """The addresses as URLs."""
+        """The endpoints as URLs."""
         given = self.endpoints.split(",") if isinstance(self.endpoints, str) else self.endpoints
         return tuple(self._url(endpoint.strip()) for endpoint in given)
 
@@ -60,21 +60,21 @@ class Settings:
         return f"{parts.scheme}://{host}:{parts.port or DEFAULT_PORT}"
 
     def check(self) -> None:
-        """Raise an error for settings that can never work, before the first request."""
+        """Raise an error for invalid settings, before the first request."""
         if bool(self.certificate_file) != bool(self.key_file):
             raise ValueError("a certificate file and its key file must be given together")
         if any(url.startswith("https:") for url in self.urls):
             self.ssl_context()
         elif self.certificate_file:
-            raise ValueError("a certificate file needs a CA file: without it there is no TLS")
+            raise ValueError("a client certificate requires TLS: set a CA file")
 
     def ssl_context(self) -> ssl.SSLContext:
-        """Return the TLS settings for one connection, from the files as they are now."""
+        """Load the current certificate files into a new TLS context."""
         for name in filter(None, (self.ca_file, self.certificate_file, self.key_file)):
             if not Path(name).is_file():
                 raise FileNotFoundError(f"there is no file {name}")
         context = ssl.create_default_context(cafile=self.ca_file)
-        # From version 3.13 on, Python refuses CAs without extensions that many private ones lack.
+        # Python 3.13 and later reject CAs without extensions that many private CAs lack.
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         context.set_alpn_protocols(["http/1.1"])
         if self.certificate_file:
@@ -83,4 +83,4 @@ class Settings:
 
 
 SETTING_NAMES = frozenset(field.name for field in fields(Settings))
-"""The names of the settings, which Celery and Django take, too."""
+"""Celery and Django accept the same names as options."""

@@ -1,4 +1,4 @@
-"""Gathers what the tasks of a worker have to say to the store, and sends it in batches."""
+"""Batches a worker's settles and lease renewals."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ I = TypeVar("I")  # noqa: E741
 R = TypeVar("R")
 
 LINGER_SECONDS = 0.005
-"""Pause after a batch, so that more items go into the next. Many small requests cost much time."""
+"""Delay after each batch, so that the next one is larger."""
 TRANSIENT_REASONS = frozenset(
     {"NO_LEADER", "NOT_READY", "OUTCOME_UNKNOWN", "QUOTA", "UNREACHABLE", "WRONG_INCARNATION"}
 )
 
 
 class Batcher(Generic[I, R]):
-    """Sends items in batches: what comes while one is on its way goes into the next."""
+    """Sends items in batches. Items added while a batch is in flight go into the next one."""
 
     def __init__(self, send: Callable[[list[I]], Awaitable[Sequence[R]]]) -> None:
         self._send = send
@@ -29,13 +29,13 @@ class Batcher(Generic[I, R]):
         self._sending: asyncio.Task[None] | None = None
 
     async def add(self, item: I) -> R:
-        """Send an item. Return its own result, or raise its own error."""
+        """Send an item, and return its result or raise its error."""
         waiter: asyncio.Future[R] = asyncio.get_running_loop().create_future()
         self.put(item, waiter)
         return await waiter
 
     def put(self, item: I, waiter: asyncio.Future[R] | Callable[[I], object]) -> None:
-        """Send an item. A future gets its result or error; a function gets the item after an error."""
+        """Queue an item. A future receives its result; a callback receives the item only if it failed."""
         self._waiting.append((item, waiter))
         if self._sending is None:
             self._sending = asyncio.create_task(self._send_all())
@@ -70,5 +70,5 @@ class Batcher(Generic[I, R]):
         except StoreError as error:
             if len(items) == 1 or error.reason in TRANSIENT_REASONS:
                 return [error] * len(items)
-            # The store refuses a whole batch for a single malformed item, such as a result that is too large.
+            # One malformed item, such as an oversized result, fails the whole batch, so isolate it.
             return [result for item in items for result in await self._results([item])]

@@ -1,4 +1,4 @@
-"""The other side of `process`: runs handlers, one after the other, for as long as the worker lives."""
+"""Entry point of a handler process: runs handlers one at a time until the worker exits."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ from typing import Any
 from .executors import Cancelled, run_handler
 
 WORKER_SIGNALS = (signal.SIGINT, signal.SIGTERM)
-"""Signals that may reach all processes, and are heeded by the worker alone."""
+"""Signals that may be sent to every process, but that only the worker acts on."""
 HAS_PROCESS_GROUPS = os.name == "posix"
 READY = b"."
 NO_TICKET = b"\0"
-"""The number of a task that needs no turn. The others have those from 1 to 255, again and again."""
+"""Marks a task that runs unconditionally. Prefetched tasks cycle through the tickets 1 to 255."""
 LENGTH_BYTES = 4
 
 
 def serve(tasks: socket.socket, tickets: socket.socket) -> None:
-    """Run each task that comes. One that was sent ahead is run if its turn is still there.
+    """Run incoming tasks. A prefetched task runs only if its ticket is still in the ticket socket.
 
-    The worker takes turns back by reading them itself, so that either side has a task, and never both.
+    The worker revokes tickets by reading them itself, so exactly one side gets each task.
     """
 
     def on_signal(number: int, _: object) -> None:
@@ -44,10 +44,10 @@ def serve(tasks: socket.socket, tickets: socket.socket) -> None:
         _unblock_signals()
     threading.Thread(target=_exit_with_parent, daemon=True).start()
     ticket: bytes | None = None
-    with suppress(ConnectionError), tasks.makefile("rb") as incoming:  # The worker needs no more answers.
+    with suppress(ConnectionError), tasks.makefile("rb") as incoming:  # The worker has disconnected.
         tasks.sendall(READY)
         while task_ticket := incoming.read(1):
-            handler, task = pickle.load(incoming)  # noqa: S301  The worker has written it.
+            handler, task = pickle.load(incoming)  # noqa: S301  The worker wrote it.
             if task_ticket != NO_TICKET:
                 ticket = ticket or _next_ticket(tickets)
                 if ticket != task_ticket:
@@ -58,7 +58,7 @@ def serve(tasks: socket.socket, tickets: socket.socket) -> None:
 
 
 def _next_ticket(tickets: socket.socket, flags: int = 0) -> bytes | None:
-    """Return the next turn, or None if there is none. After the word to stop, it is empty."""
+    """Return the next ticket, None if there is none, or empty bytes once the worker has asked to stop."""
     try:
         return tickets.recv(1, flags)
     except BlockingIOError:
@@ -66,7 +66,7 @@ def _next_ticket(tickets: socket.socket, flags: int = 0) -> bytes | None:
 
 
 def block_signals() -> set[signal.Signals]:
-    """Hold the signals that are for the worker, and return those that were held before."""
+    """Block the worker's signals, and return the previous mask."""
     return signal.pthread_sigmask(signal.SIG_BLOCK, WORKER_SIGNALS)  # type: ignore[return-value]
 
 
@@ -75,9 +75,9 @@ def _unblock_signals() -> None:
 
 
 def _reset_signals() -> None:
-    """Let signals end a process that a handler has started, as they end any other.
+    """Restore default signal handling in a process that a handler forks.
 
-    Python forgets those that come during a fork, so they are held until it is over.
+    Python drops signals that arrive during a fork, so they are blocked until it completes.
     """
     for number in WORKER_SIGNALS:
         signal.signal(number, signal.SIG_DFL)

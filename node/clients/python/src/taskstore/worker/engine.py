@@ -1,13 +1,13 @@
-"""Claims tasks, extends their leases while handlers run, and settles them.
+"""Claims tasks, renews their leases while handlers run, and settles them.
 
-The engine has a thread and an event loop of its own, so no handler can keep a lease from being extended.
+The engine has its own thread and event loop, so a blocking handler cannot delay a lease renewal.
 
 ```text
-claim ─▶ wait for a place ─▶ handler runs ─ended────────────▶ settle
+claim ─▶ wait for a slot ──▶ handler runs ─ended────────────▶ settle
                │                 │  ├─lease lost──▶ cancel ─▶ nothing: another worker gets the task
-               │                 │  └─time is up──▶ cancel ─▶ settle if it ended after all, else release
-               │                 └─ extend after each third of the lease
-               └─ no place soon ─▶ release
+               │                 │  └─grace over──▶ cancel ─▶ settle if it ended after all, else release
+               │                 └─ renew after each third of the lease
+               └─ no slot soon ─▶ release
 ```
 """
 
@@ -42,18 +42,18 @@ if TYPE_CHECKING:
 log = logging.getLogger("taskstore")
 
 LAST_CLAIM_SECONDS = 0.25
-"""How long a stop waits for the answer of a claim. An answer with tasks comes sooner."""
+"""How long shutdown waits for a claim in flight. One that returns tasks responds sooner."""
 CLEANUP_SECONDS = 2.0
-"""How long cancelled handlers may still end by themselves when the worker stops."""
+"""How long cancelled handlers get to clean up."""
 POLL_SECONDS = 0.25
-"""How often the worker looks for claimed tasks that wait for too long, and for handlers that go on."""
+"""How often to check for overdue prefetched tasks and long-running handlers."""
 SHORT_LEASE_SECONDS = 12 * POLL_SECONDS
-"""A lease that is shorter is looked after at once."""
+"""Tasks with a shorter lease are supervised from the start."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Options:
-    """How a worker works. Times are in seconds."""
+    """Worker options, with durations in seconds."""
 
     concurrency: int
     lease: float
@@ -61,23 +61,23 @@ class Options:
     grace: float
     name: str
     queued: int = 0
-    """Tasks for which a thread may wait, so that it goes on with the next one at once."""
+    """Extra tasks queued in the executor, so that it can start the next one without delay."""
 
 
 class ActiveTask(NamedTuple):
-    """A task with its handler."""
+    """A task whose handler has been submitted."""
 
     task: Task
     run: Execution
     progress: str
-    """The progress of the task when the handler began."""
+    """The task's progress when the handler started."""
     sent: float
     """When the claim was sent, on the monotonic clock."""
     started: float
 
 
 class Engine:
-    """One worker, from its start to its stop."""
+    """One run of a worker, from start to shutdown."""
 
     def __init__(
         self,
@@ -95,24 +95,24 @@ class Engine:
         self._settler = Settler(store)
         self._extends = Batcher(self._extend)
         self._unsupervised: dict[Future[Outcome], ActiveTask] = {}
-        """Handlers that have begun a moment ago. Most end before anything has to be done for their lease."""
+        """Handlers that just started. Most finish before their lease needs renewing."""
         self._ended: deque[Future[Outcome]] = deque()
         self._wakeup_pending = False
         self._background: set[asyncio.Task[None]] = set()
         self._running = 0
-        """Places that are taken, because a handler has not ended."""
+        """Occupied slots."""
         self._buffer: PrefetchBuffer[tuple[Task, float]] = PrefetchBuffer()
-        """Each task with the time at which its claim was sent, on the monotonic clock."""
+        """Each task with the monotonic time at which its claim was sent."""
         self._has_capacity = asyncio.Event()
 
     async def run(self) -> None:
-        """Work until the stop, and then until the running tasks are finished or released."""
+        """Process tasks until stopped, then finish or release the running ones."""
         self._loop = loop = asyncio.get_running_loop()
         self._grace_expired: asyncio.Future[None] = loop.create_future()
         self._fatal_error: asyncio.Future[None] = loop.create_future()
         claiming = asyncio.create_task(self._claim())
         maintenance = asyncio.create_task(self._maintain())
-        log.info("%s does the tasks of %s", self._options.name, ", ".join(self._runs))
+        log.info("worker %s started on queues %s", self._options.name, ", ".join(self._runs))
         ends = {asyncio.wrap_future(self._stop), claiming, self._fatal_error}
         ended, _ = await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
         await asyncio.wait({claiming}, timeout=LAST_CLAIM_SECONDS)
@@ -123,7 +123,9 @@ class Engine:
         self._supervise_all(float("inf"))
         self._spawn(self._settler.flush())
         if self._running:
-            log.info("stopping; %d tasks may take %.0f s more", self._running, self._options.grace)
+            log.info(
+                "shutting down; %d running tasks have %.0f s to finish", self._running, self._options.grace
+            )
         last = time.monotonic() + self._options.grace
         while self._background and (left := last - time.monotonic()) > 0:
             await asyncio.wait(self._background, timeout=left)
@@ -138,7 +140,7 @@ class Engine:
             end.cancel()
 
     async def _claim(self) -> None:
-        """Claim as many tasks as there are free places, again and again."""
+        """Keep claiming tasks for the free slots."""
         claim_id = new_id()
         while not self._stop.done():
             capacity = min(self._capacity(), CLAIM_TASKS_MAX)
@@ -159,8 +161,8 @@ class Engine:
             except StoreError as error:
                 if error.reason not in TRANSIENT_REASONS:
                     raise
-                # The next claim has the same id, so it gets what an unanswered one may have got.
-                log.warning("no tasks could be claimed: %s", error)
+                # The retry reuses the claim id, so it recovers tasks from a lost response.
+                log.warning("failed to claim tasks: %s", error)
                 await asyncio.sleep(RETRY_SECONDS)
                 continue
             claim_id = new_id()
@@ -179,11 +181,10 @@ class Engine:
             self._running += 1
             try:
                 self._start_handler(task, sent)
-            except BaseException as error:  # The worker ends with this error.
+            except BaseException as error:  # This error stops the worker.
                 self._abort(error)
 
     def _free_slot(self) -> None:
-        """Free the place of a handler that has ended."""
         self._running -= 1
         self._buffer.ended()
         self._fill_slots()
@@ -198,7 +199,6 @@ class Engine:
             self._supervise_all(now - POLL_SECONDS)
 
     def _release_overdue(self, now: float) -> None:
-        """Release the tasks that have waited for too long."""
         for task, _ in self._buffer.overdue(now):
             self._settler.put(task, Release())
 
@@ -214,12 +214,11 @@ class Engine:
             self._abort(error)
 
     def _abort(self, error: BaseException) -> None:
-        """End the worker with this error."""
+        """Stop the worker with this error."""
         if not self._fatal_error.done():
             self._fatal_error.set_exception(error)
 
     def _start_handler(self, task: Task, sent: float) -> None:
-        """Start the handler of a task."""
         progress = task.progress
         work = ActiveTask(task, self._runs[task.queue](task), progress, sent, time.monotonic())
         if task.lease < SHORT_LEASE_SECONDS:
@@ -229,15 +228,15 @@ class Engine:
             work.run.ended.add_done_callback(self._on_handler_done)
 
     def _on_handler_done(self, ended: Future[Outcome]) -> None:
-        """Note the end of a handler, in its own thread. One word to the event loop is enough for many."""
+        """Record a finished handler, from its thread. One wakeup of the event loop covers many."""
         self._ended.append(ended)
         if not self._wakeup_pending:
             self._wakeup_pending = True
-            with suppress(RuntimeError):  # The worker has ended before the handler.
+            with suppress(RuntimeError):  # The event loop has already closed.
                 self._loop.call_soon_threadsafe(self._settle_finished)
 
     def _settle_finished(self) -> None:
-        """Settle the tasks whose handlers have ended soon."""
+        """Settle the tasks that finished before they needed supervision."""
         self._wakeup_pending = False
         while self._ended:
             work = self._unsupervised.pop(self._ended.popleft(), None)
@@ -254,7 +253,7 @@ class Engine:
             self._settler.put(work.task, work.run.ended.result())
 
     def _supervise_all(self, started: float) -> None:
-        """Look after the handlers that go on since this time."""
+        """Start supervising the handlers that have been running since `started`."""
         for ended, work in list(self._unsupervised.items()):
             if work.started > started:
                 break
@@ -262,10 +261,10 @@ class Engine:
             self._spawn(self._supervise(work))
 
     async def _supervise(self, work: ActiveTask) -> None:
-        """Keep the lease of a task until its handler has ended, and settle it."""
+        """Renew a task's lease until its handler finishes, then settle it."""
         task, run, progress, sent, started = work
         ended: asyncio.Future[Outcome] = asyncio.wrap_future(run.ended)
-        # A task that no thread has begun by then is released.
+        # Release the task if no thread has picked it up by then.
         overdue = self._loop.call_later(
             started + WAIT_SECONDS - time.monotonic(), self._withdraw_overdue, run
         )
@@ -276,7 +275,7 @@ class Engine:
                 task.cancelled = True
                 run.cancel()
                 if lost.done():
-                    log.warning("task %s: the lease is lost, so its handler is cancelled", task.id)
+                    log.warning("task %s: lease lost; cancelling its handler", task.id)
                     await self._hold_slot(work, ended)
                     return
                 await asyncio.wait({ended}, timeout=CLEANUP_SECONDS)
@@ -287,18 +286,18 @@ class Engine:
             self._free_slot()
         outcome = Release() if ended.cancelled() else ended.result()
         if task.progress != progress and not isinstance(outcome, Complete):
-            # The next attempt goes on from there. Without an answer, it begins where this one has begun.
+            # Save the checkpoint for the next attempt. If this fails, it resumes from the previous one.
             with suppress(StoreError):
                 await self._extends.add(task)
         await self._settler.settle(task, outcome)
 
     async def _hold_slot(self, work: ActiveTask, ended: asyncio.Future[Outcome]) -> None:
-        """Wait for as long as a cancelled handler goes on. One that outlasts its longest run hangs."""
+        """Keep the slot while a cancelled handler still runs. Abandon one that outlives its timeout."""
         task = work.task
         left = max(work.started + task.run_max - time.monotonic(), 0) + CLEANUP_SECONDS
         if await _wait_any(ended, self._grace_expired, seconds=left if task.run_max else None):
             return
-        log.error("task %s: its handler hangs, and goes on after its longest run", task.id)
+        log.error("task %s: its handler is still running after its timeout", task.id)
         while not work.run.abandon():
             if await _wait_any(ended, self._grace_expired, seconds=POLL_SECONDS):
                 return
@@ -308,14 +307,14 @@ class Engine:
             self._buffer.reset()
 
     async def _heartbeat(self, task: Task, sent: float, started: float) -> None:
-        """Extend the lease after every third of its length, counted from when the request was sent.
+        """Renew the lease after each third of its duration, and return once it is lost.
 
-        After a claim that waited longer than that, extend at once. Return once the lease is lost.
+        Time is measured from when the request was sent, so a long-polled claim may be renewed at once.
         """
         end = started + task.lease
         while True:
-            # Leases of one length are due at the same moments, so that one request extends them all.
-            tick = max(task.lease / 12, 0.001)  # Nothing may be left at the end of the longest run.
+            # Align renewals of equal leases, so that one request covers them all.
+            tick = max(task.lease / 12, 0.001)  # The lease can be 0 at the task's timeout.
             due = (sent + task.lease / 3) // tick * tick
             await asyncio.sleep(due - time.monotonic())
             extend_sent = time.monotonic()
@@ -324,8 +323,8 @@ class Engine:
             except (*LEASE_LOST_ERRORS, asyncio.TimeoutError):
                 return
             except StoreError as error:
-                # Whatever the error, the lease is held until it expires.
-                log.warning("the lease of task %s could not be extended: %s", task.id, error)
+                # The lease remains valid until it expires, so keep trying.
+                log.warning("failed to renew the lease of task %s: %s", task.id, error)
                 await asyncio.sleep(min(RETRY_SECONDS, end - time.monotonic()))
             else:
                 sent, end = extend_sent, extend_sent + task.lease
@@ -337,6 +336,6 @@ class Engine:
 
 
 async def _wait_any(*ends: asyncio.Future[Any], seconds: float | None = None) -> bool:
-    """Wait until one of these is done, for `seconds` at most. Return whether one is."""
+    """Wait up to `seconds` for any of the futures, and return whether one is done."""
     done, _ = await asyncio.wait(ends, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
     return bool(done)

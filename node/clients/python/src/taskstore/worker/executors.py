@@ -1,7 +1,6 @@
-"""Where handlers run: in threads or on the event loop of the program. `processes` has the third way.
+"""Runs handlers in threads or on the application's event loop. See `process_pool` for processes.
 
-Each way returns a `Run`. Its `ended` holds how the handler ended, once it really has: until then its place is
-taken, unless it is abandoned.
+Each executor returns an `Execution`. Its slot stays occupied until `ended` resolves or it is abandoned.
 """
 
 from __future__ import annotations
@@ -29,64 +28,64 @@ log = logging.getLogger("taskstore")
 Handler: TypeAlias = "Callable[[Task], object]"
 
 ABANDONED_MAX = 100
-"""Threads whose handlers hang, and that others have replaced. Each keeps its memory and connections."""
+"""Limit on hung threads that have been replaced. Each one keeps its memory and connections."""
 
 
 class Cancelled(SystemExit):
-    """Ends the process of a handler whose work is in vain."""
+    """Raised in a handler process to cancel the handler."""
 
 
 @dataclass(frozen=True)
 class Execution:
-    """A handler at work, or one that waits for a thread."""
+    """A handler that is running or queued."""
 
     ended: Future[Outcome]
     withdraw: Callable[[], bool]
-    """Gives the task up if its handler has not begun. Tells whether that is so."""
+    """Withdraws the task if its handler has not started, and returns whether it did."""
     cancel: Callable[[], object]
-    """Stops the handler if that is possible. A thread can only look at `task.cancelled`."""
+    """Stops the handler if possible. A thread can only poll `task.cancelled`."""
     abandon: Callable[[], bool] = lambda: False
-    """Leaves a handler that nothing stops to itself. Tells whether another one can have its place."""
+    """Abandons a hung handler, and returns whether its slot can be reused."""
 
 
 def running_future() -> Future[T]:
-    """Return a future that nobody can cancel, because the work goes on whoever waits for it."""
+    """Return a future that cannot be cancelled, because the work continues regardless."""
     future: Future[T] = Future()
     future.set_running_or_notify_cancel()
     return future
 
 
 def outcome_of_error(task: Task, error: BaseException) -> Outcome:
-    """Return how a handler ended that raised this."""
-    # Classes of the program that derive from these may lack what another process needs to read them.
+    """Convert a handler's exception to an outcome."""
+    # Application subclasses may not be picklable, so copy them to the base class.
     if isinstance(error, Failure):
         return Failure(error.error or str(error), retry_after=error.retry_after, discard=error.discard)
     if isinstance(error, Release):
         return Release(error.delay)
     log.error("task %s failed", task.id, exc_info=error)
-    # The message comes first, because a crowded store keeps only the beginning.
+    # The message goes first, because a store under memory pressure truncates errors.
     message = "".join(traceback.format_exception_only(type(error), error))
     return Failure(message + "".join(reversed(traceback.format_tb(error.__traceback__))))
 
 
 def outcome_of_result(task: Task, result: object) -> Outcome:
-    """Return how a handler ended that returned this."""
-    if isinstance(result, BaseException):  # Another word for `raise`.
+    """Convert a handler's return value to an outcome."""
+    if isinstance(result, BaseException):  # Returning an exception is the same as raising it.
         return outcome_of_error(task, result)
     if isinstance(result, Awaitable | Iterator | AsyncIterator):
-        message = f"the handler has returned a {type(result).__name__}, whose work nobody has done"
+        message = f"the handler returned a {type(result).__name__} that was never awaited or iterated"
         return outcome_of_error(task, TypeError(message))
     try:
         return result if isinstance(result, Complete) else Complete(result)
     except Exception as error:
-        # Another attempt would repeat the work, and end in the same way.
-        log.exception("the result of task %s cannot be kept", task.id)
+        # A retry would repeat the work and fail the same way.
+        log.exception("failed to serialize the result of task %s", task.id)
         message = f"{type(error).__name__}: {error}"
-        return Failure(f"the work is done, but its result cannot be kept: {message}", discard=True)
+        return Failure(f"the handler succeeded, but its result cannot be serialized: {message}", discard=True)
 
 
 def run_handler(handler: Handler, task: Task) -> Outcome:
-    """Run a handler to its end."""
+    """Run a handler and return its outcome."""
     try:
         with attempt_span(task):
             result = handler(task)
@@ -98,7 +97,7 @@ def run_handler(handler: Handler, task: Task) -> Outcome:
 
 
 class ThreadPool:
-    """Threads that do not keep the program from ending, as those of an executor would."""
+    """A pool of daemon threads. Unlike `ThreadPoolExecutor`, it does not block interpreter exit."""
 
     def __init__(self, count: int) -> None:
         self.queued = count
@@ -120,7 +119,7 @@ class ThreadPool:
                 continue
             try:
                 ended.set_result(run_handler(handler, task))
-            except BaseException as error:  # The worker ends with this error.
+            except BaseException as error:  # This error stops the worker.
                 ended.set_exception(error)
             with self._lock:
                 if ended in self._abandoned:
@@ -128,7 +127,7 @@ class ThreadPool:
                     return
 
     def _abandon(self, ended: Future[Outcome]) -> bool:
-        """Start a thread in place of the one that does this work, which ends with it."""
+        """Replace a hung thread. It exits if its handler ever returns."""
         with self._lock:
             if ended.done() or len(self._abandoned) >= ABANDONED_MAX:
                 return False
@@ -145,7 +144,7 @@ class ThreadPool:
         )
 
     def close(self) -> None:
-        """End the threads that are idle, and the others after their handler."""
+        """Stop idle threads now, and busy ones after their handler."""
         for _ in range(self._count):
             self._jobs.put(None)
 
@@ -153,7 +152,7 @@ class ThreadPool:
 def run_on_loop(
     loop: asyncio.AbstractEventLoop, handler: Callable[[Task], Coroutine[Any, Any, object]], task: Task
 ) -> Execution:
-    """Run a coroutine on the event loop of the program."""
+    """Run a coroutine on the application's event loop."""
     ended: Future[Outcome] = running_future()
 
     async def work() -> None:
@@ -163,10 +162,10 @@ def run_on_loop(
         except asyncio.CancelledError as error:
             is_stopping = task.cancelled or _is_cancelled()
             ended.set_result(Release() if is_stopping else outcome_of_error(task, error))
-        except KeyboardInterrupt:  # The program's own handler of Ctrl-C has raised it wherever the loop was.
+        except KeyboardInterrupt:  # The application's SIGINT handler can raise this anywhere.
             ended.set_result(Release())
             raise
-        except BaseException as error:  # sys.exit() would end the event loop, and all that runs on it.
+        except BaseException as error:  # sys.exit() would otherwise stop the whole event loop.
             ended.set_result(outcome_of_error(task, error))
         else:
             ended.set_result(outcome_of_result(task, result))
@@ -176,8 +175,5 @@ def run_on_loop(
 
 
 def _is_cancelled() -> bool:
-    """Tell whether somebody has cancelled this very task, as the end of a program does with all.
-
-    Python 3.10 cannot tell.
-    """
+    """Return whether the current asyncio task was cancelled, as at shutdown. Always False on Python 3.10."""
     return bool(getattr(asyncio.current_task(), "cancelling", int)())

@@ -1,4 +1,4 @@
-"""How many tasks a worker claims beyond those that it can begin at once."""
+"""Adaptive prefetch: how many tasks to claim beyond the free slots."""
 
 from __future__ import annotations
 
@@ -12,20 +12,17 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 PREFETCH_SECONDS = 0.05
-"""A claim gets the tasks that will begin in this time, or in that of two claims if they take longer."""
+"""Prefetch the tasks expected to start within this time, or within two round trips if that is longer."""
 WAIT_SECONDS = 1.0
-"""How long a claimed task may wait for a place before other workers get it."""
+"""How long a prefetched task may wait for a slot before it is released to other workers."""
 
 
 class PrefetchBuffer(Generic[T]):
-    """Claimed tasks that wait for a place.
-
-    While tasks take milliseconds, no place is idle until the next claim is answered, and claims are few.
-    """
+    """Claimed tasks waiting for a slot. With short tasks, this keeps slots busy and claims few."""
 
     def __init__(self) -> None:
         self._waiting: deque[tuple[T, float]] = deque()
-        """Each task with the time at which it is given back."""
+        """Each task with the time at which it is released."""
         self._prefetch = 0
         self._ended = 0
         self._since = time.monotonic()
@@ -34,18 +31,18 @@ class PrefetchBuffer(Generic[T]):
         return len(self._waiting)
 
     def capacity(self, free: int) -> int:
-        """Return how many tasks to claim for `free` places. 0: wait until more have ended."""
+        """Return how many tasks to claim for `free` slots, or 0 to wait for more to finish."""
         capacity = free + self._prefetch - len(self._waiting)
         return capacity if capacity > self._prefetch // 2 else 0
 
     def ended(self) -> None:
-        """Count a task that has ended."""
+        """Count a finished task."""
         self._ended += 1
 
     def add(self, items: list[T], requested: int, sent: float, lease: float) -> None:
-        """Add the tasks of a claim, and see how fast tasks have ended since the one before.
+        """Add the tasks of a claim sent at `sent`, and size the prefetch by the recent throughput.
 
-        After a claim that was sent at this time and got fewer tasks than it has asked for, there are no more.
+        A claim that returned fewer tasks than requested drained the queue, which turns prefetching off.
         """
         now = time.monotonic()
         factor = max(PREFETCH_SECONDS, 2 * (now - sent)) / max(now - self._since, 0.001)
@@ -55,16 +52,16 @@ class PrefetchBuffer(Generic[T]):
         self._waiting.extend((item, end) for item in items)
 
     def take(self, slots: int) -> Iterator[T]:
-        """Yield tasks for this number of places."""
+        """Yield up to `slots` tasks."""
         for _ in range(min(slots, len(self._waiting))):
             yield self._waiting.popleft()[0]
 
     def overdue(self, now: float) -> Iterator[T]:
-        """Yield the tasks that have waited for too long."""
+        """Yield the tasks that have waited too long."""
         while self._waiting and self._waiting[0][1] <= now:
             self.reset()
             yield self._waiting.popleft()[0]
 
     def reset(self) -> None:
-        """Claim nothing ahead, because tasks take longer than before."""
+        """Stop prefetching, because tasks have become slower."""
         self._prefetch = 0

@@ -1,4 +1,4 @@
-"""One process for handlers, as the worker sees it. `child` is what runs there."""
+"""The worker's handle to one handler process. `child` is the code that runs inside it."""
 
 from __future__ import annotations
 
@@ -26,23 +26,23 @@ if TYPE_CHECKING:
     from taskstore.task import Outcome
 
 CLEANUP_SECONDS = 5.0
-"""How long the process of a cancelled handler may clean up before it is killed."""
+"""How long a cancelled handler may clean up before its process is killed."""
 PREFETCH_MAX = 16 if HAS_PROCESS_GROUPS else 0
-"""Tasks that a process may have beside the one that runs."""
+"""Tasks that a process may hold in addition to the running one."""
 PREFETCH_SECONDS = 0.01
-"""A process has the tasks that it will probably begin in this time."""
+"""A process prefetches the tasks that it is expected to start within this time."""
 
 
 @dataclass(eq=False, slots=True)
 class Job:
-    """A handler with its task, for any process."""
+    """A pickled handler and task, with the future for its outcome."""
 
     message: bytes
     ended: Future[Outcome]
 
 
 class Process(asyncio.Protocol):
-    """One process. It imports the program, since a fork would copy locks of other threads."""
+    """A handler process. It is spawned, because a fork would copy locks held by other threads."""
 
     def __init__(self) -> None:
         self._tasks, tasks = socket.socketpair()
@@ -50,24 +50,23 @@ class Process(asyncio.Protocol):
         for end in (self._tickets, self._child_tickets):
             end.settimeout(0)
         self._child_sockets = (tasks, self._child_tickets)
-        # Python lets no daemon have processes of its own, and a handler may want some.
+        # Daemon processes cannot have children, and a handler may need some.
         spawn = multiprocessing.get_context("spawn")
         self._process = spawn.Process(target=serve, args=self._child_sockets, daemon=False)
         self.is_stopped = False
         self.exit_code: Future[int | None] = running_future()
         self.jobs: deque[Job] = deque()
-        """The jobs of the process. The first one runs, or is about to."""
+        """The first job is running, or about to."""
         self._unsent: list[bytes] = []
         self._unsent_tickets = b""
         self._ticket_numbers = itertools.cycle(bytes([number]) for number in range(1, 256))
         self._prefetch = 0
-        """How many tasks the process may have beside the one that runs."""
         self._since = 0.0
-        """When the first of the jobs began, or a moment before."""
+        """Approximate start time of the first job."""
         self._received = bytearray()
 
     def start(self) -> None:
-        """Start the process, and wait until the program is imported."""
+        """Start the process, and wait until it has imported the application."""
         with _signals_blocked():
             self._process.start()
         threading.Thread(target=self._watch, daemon=True).start()
@@ -76,16 +75,16 @@ class Process(asyncio.Protocol):
             self._terminate()
         if not self._tasks.recv(1) and not self.is_stopped:
             self._close()
-            raise RuntimeError("a process for handlers could not import the program; its own error is above")
+            raise RuntimeError("a handler process failed to import the application; see its error above")
 
     def _watch(self) -> None:
-        """Wait for the end of the process, and kill those that handlers started: they hold the socket."""
+        """Wait for the process to exit, then kill its descendants, which hold the socket open."""
         self._process.join()
         self._kill_group()
         self.exit_code.set_result(self._process.exitcode)
 
     async def connect(self, on_outcomes: Callable[[], object], on_exit: Callable[[Process], object]) -> None:
-        """Call these functions from now on, after answers and at its end."""
+        """Start reading outcomes, and register the callbacks."""
         self._on_outcomes, self._on_exit = on_outcomes, on_exit
         self._transport, _ = await asyncio.get_running_loop().connect_accepted_socket(
             lambda: self, self._tasks
@@ -97,7 +96,7 @@ class Process(asyncio.Protocol):
         return len(self.jobs) <= self._prefetch and not self.is_stopped
 
     def add(self, job: Job) -> None:
-        """Take a task, which goes there with the next `send`."""
+        """Queue a job for the next `send`."""
         ticket = NO_TICKET
         if self.jobs:
             ticket = next(self._ticket_numbers)
@@ -108,7 +107,7 @@ class Process(asyncio.Protocol):
         self._unsent += ticket, job.message
 
     def send(self) -> None:
-        """Send what was added."""
+        """Send the queued jobs."""
         if self._unsent:
             if self._unsent_tickets:
                 self._tickets.send(self._unsent_tickets)
@@ -117,7 +116,7 @@ class Process(asyncio.Protocol):
             self._unsent.clear()
 
     def revoke_prefetched(self) -> list[Job]:
-        """Return the tasks that the process will not begin. It gets no more until the others have ended."""
+        """Take back the jobs that have not started. Prefetching stops until the running one finishes."""
         try:
             count = len(self._child_tickets.recv(PREFETCH_MAX))
         except BlockingIOError:
@@ -126,18 +125,18 @@ class Process(asyncio.Protocol):
         return [self.jobs.pop() for _ in range(count)][::-1]
 
     def is_stalled(self) -> bool:
-        """Tell whether the tasks that were sent ahead wait for longer than was thought."""
+        """Return whether prefetched jobs have waited longer than expected."""
         return len(self.jobs) > 1 and time.monotonic() - self._since > PREFETCH_SECONDS
 
     def data_received(self, data: bytes) -> None:
-        """Read how handlers have ended."""
+        """Read the outcomes of finished handlers."""
         self._received += data
         received, start, count = self._received, 0, 0
         while (begin := start + LENGTH_BYTES) <= len(received):
             end = begin + int.from_bytes(received[start:begin], "big")
             if end > len(received):
                 break
-            outcome: Outcome = pickle.loads(received[begin:end])  # noqa: S301  `child` has written it.
+            outcome: Outcome = pickle.loads(received[begin:end])  # noqa: S301  `child` wrote it.
             self.jobs.popleft().ended.set_result(outcome)
             start = end
             count += 1
@@ -149,7 +148,7 @@ class Process(asyncio.Protocol):
             self._on_outcomes()
 
     def connection_lost(self, _: Exception | None) -> None:
-        """Note that the process has ended, or will soon."""
+        """Report that the process has exited, or soon will."""
         self._on_exit(self)
         self._close()
 
@@ -162,7 +161,7 @@ class Process(asyncio.Protocol):
         self._transport.abort()
 
     def stop(self) -> None:
-        """End the process. The handler gets SystemExit, so it can clean up."""
+        """Terminate the process. The handler gets SystemExit, so it can clean up."""
         if self.is_stopped:
             return
         self.is_stopped = True
@@ -170,7 +169,7 @@ class Process(asyncio.Protocol):
             self._terminate()
 
     def _terminate(self) -> None:
-        with suppress(OSError):  # The process has ended already.
+        with suppress(OSError):  # The process has already exited.
             self._tickets.shutdown(socket.SHUT_WR)
         self._process.terminate()
         kill = threading.Timer(CLEANUP_SECONDS, self._kill)
@@ -184,19 +183,19 @@ class Process(asyncio.Protocol):
 
     def _kill_group(self) -> None:
         if HAS_PROCESS_GROUPS and self._process.pid is not None:
-            with suppress(ProcessLookupError):  # Nothing is left, or the process has no group yet.
+            with suppress(ProcessLookupError):  # The group is empty or does not exist yet.
                 os.killpg(self._process.pid, signal.SIGKILL)
 
 
 @contextmanager
 def _signals_blocked() -> Iterator[None]:
-    """Hold the signals of a process that is started here, until it says what they mean to it."""
+    """Block signals while spawning, so that the child has them blocked until it installs its handlers."""
     if not HAS_PROCESS_GROUPS:
         yield
         return
     from multiprocessing import resource_tracker  # noqa: PLC0415  Windows has none.
 
-    resource_tracker.ensure_running()  # A later start of it would let the signals through.
+    resource_tracker.ensure_running()  # Starting it later would unblock the signals.
     before = block_signals()
     try:
         yield

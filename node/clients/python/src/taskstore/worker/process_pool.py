@@ -1,13 +1,13 @@
-"""Handlers in processes, so that Python uses all processors.
+"""Runs handlers in a pool of processes, to use all CPUs.
 
 ```text
 worker ──handler and task──▶ process ──outcome──▶ worker
-   ├─ while tasks take milliseconds, the next ones are sent ahead, and taken back if one takes longer
-   └─ stop: a word, then SIGTERM ──▶ SystemExit in the handler ──5 s──▶ SIGKILL
+   ├─ short tasks are prefetched, and revoked if one runs longer than expected
+   └─ stop: close the ticket socket, then SIGTERM ──▶ SystemExit in the handler ──5 s──▶ SIGKILL
 ```
 
-A service manager may send SIGTERM to all processes of a worker at once. Without the word a process goes on,
-since the worker decides how long running tasks may take.
+A service manager may send SIGTERM to all of a worker's processes at once. A handler process ignores it unless
+the worker has closed its ticket socket, because the worker owns the grace period.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 
 class ProcessPool:
-    """Processes that are used again. All of this runs on the event loop of the engine."""
+    """A pool of reusable processes. All methods run on the engine's event loop."""
 
     def __init__(self, count: int) -> None:
         self._count = count
@@ -38,12 +38,12 @@ class ProcessPool:
         self._processes: list[Process] = []
         self._starting: Process | None = None
         self._waiting: deque[Job] = deque()
-        """Tasks that no process has."""
+        """Jobs not yet assigned to a process."""
         self._dispatch_pending = self._check_pending = self._is_closed = False
         self._background: set[asyncio.Task[None]] = set()
 
     async def start(self) -> None:
-        """Start a process. Raise an error if it cannot import the program."""
+        """Start a process. Raise an error if it cannot import the application."""
         self._starting = process = Process()
         try:
             await asyncio.to_thread(process.start)
@@ -61,13 +61,13 @@ class ProcessPool:
         return Execution(job.ended, withdraw=partial(self._withdraw, job), cancel=partial(self._cancel, job))
 
     def _dispatch_soon(self) -> None:
-        """Deal once for all tasks of this round of the event loop."""
+        """Dispatch at most once per event loop iteration."""
         if not self._dispatch_pending:
             self._dispatch_pending = True
             asyncio.get_running_loop().call_soon(self._dispatch)
 
     def _dispatch(self) -> None:
-        """Give waiting tasks to the processes that have the fewest. Start another one if all are busy."""
+        """Assign waiting jobs to the least loaded processes, and start another one if all are busy."""
         self._dispatch_pending = False
         while self._waiting and (free := [process for process in self._processes if process.has_capacity]):
             min(free, key=lambda process: len(process.jobs)).add(self._waiting.popleft())
@@ -81,7 +81,7 @@ class ProcessPool:
             asyncio.get_running_loop().call_later(PREFETCH_SECONDS, self._check_stalled)
 
     def _check_stalled(self) -> None:
-        """Take back the tasks that wait for a handler that takes longer than those before."""
+        """Requeue the jobs that are stuck behind a slow handler."""
         self._check_pending = False
         for process in self._processes:
             if process.is_stalled():
@@ -95,7 +95,7 @@ class ProcessPool:
         try:
             await self.start()
         except Exception as error:
-            if self._waiting:  # The worker ends with this error.
+            if self._waiting:  # This error stops the worker.
                 self._waiting.popleft().ended.set_exception(error)
 
     def _spawn(self, coroutine: Coroutine[None, None, None]) -> None:
@@ -107,7 +107,7 @@ class ProcessPool:
         return next((process for process in self._processes if job in process.jobs), None)
 
     def _withdraw(self, job: Job) -> bool:
-        """Give a task up if its handler has not begun."""
+        """Withdraw a job if its handler has not started."""
         owner = self._owner(job)
         if owner:
             self._requeue(owner)
@@ -119,13 +119,12 @@ class ProcessPool:
         return True
 
     def _cancel(self, job: Job) -> None:
-        """Give a task up, if need be with the process that runs its handler."""
+        """Withdraw a job, or stop the process that is running it."""
         owner = self._owner(job)
         if not self._withdraw(job) and owner:
             owner.stop()
 
     def _on_exit(self, process: Process) -> None:
-        """Note that a process has ended, or will soon."""
         self._processes.remove(process)
         if not self._is_closed:
             self._requeue(process)
@@ -133,14 +132,14 @@ class ProcessPool:
             self._spawn(self._fail_jobs(process))
 
     async def _fail_jobs(self, process: Process) -> None:
-        """End the task that a process had with it."""
+        """Settle the job that was running when its process exited."""
         code = await asyncio.wrap_future(process.exit_code)
         for job in process.jobs:
-            failure = Failure(f"the process of the handler ended with exit code {code}")
+            failure = Failure(f"the handler process exited with code {code}")
             job.ended.set_result(Release() if process.is_stopped else failure)
 
     def close(self) -> None:
-        """End all processes."""
+        """Stop all processes."""
         self._is_closed = True
         if self._starting:
             self._starting.stop()

@@ -1,4 +1,4 @@
-"""Tells the store how tasks have ended, until it has answered."""
+"""Reports task outcomes to the store, with retries."""
 
 from __future__ import annotations
 
@@ -17,18 +17,18 @@ if TYPE_CHECKING:
 log = logging.getLogger("taskstore")
 
 RETRY_SECONDS = 1.0
-"""Pause after a request that failed."""
+"""Delay after a failed request."""
 LEASE_LOST_ERRORS = (LeaseLostError, TaskNotFoundError)
-"""Errors after which another worker may have the task."""
+"""Errors after which another worker may hold the task."""
 PERMANENT_REASONS = frozenset({"INVALID_FIELD", "TOO_LARGE"})
-"""Reasons for which the store refuses the same content each time."""
+"""Rejections that a retry with the same content cannot fix."""
 
 
 class Settler:
-    """The outcomes of tasks, on their way to the store in batches."""
+    """Settles tasks in batches."""
 
     retry_transient = True
-    """Whether a store that cannot be reached is asked again."""
+    """Turned off at shutdown, so that an unreachable store does not block it."""
 
     def __init__(self, store: AsyncStore) -> None:
         self._store = store
@@ -49,27 +49,27 @@ class Settler:
         step.add_done_callback(self._retries.discard)
 
     async def flush(self) -> None:
-        """Wait until the store has answered for all."""
+        """Wait until all pending outcomes are settled."""
         await self._batcher.flush()
         while self._retries:
             await asyncio.wait(self._retries)
 
     async def settle(self, task: Task, outcome: Outcome) -> None:
-        """Settle a task, and wait until the store has answered. No lease ends while it has no leader."""
+        """Settle a task and wait for the response. Retrying is safe, as leases pause without a leader."""
         fallback: Failure | None = None
         while True:
             try:
                 return await self._batcher.add((task, fallback or outcome))
             except LEASE_LOST_ERRORS as error:
-                return log.warning("the outcome of task %s is dropped: %s", task.id, error)
+                return log.warning("dropping the outcome of task %s: %s", task.id, error)
             except StoreError as error:
                 is_transient = error.reason in TRANSIENT_REASONS
                 if fallback or (is_transient and not self.retry_transient):
-                    return log.error("task %s could not be settled: %s", task.id, error)
+                    return log.error("failed to settle task %s: %s", task.id, error)
                 if is_transient:
                     await asyncio.sleep(RETRY_SECONDS)
                 else:
-                    # The attempt fails, with the reason for people to read. After a result that the store
-                    # never takes, another attempt would repeat the work in vain.
+                    # Fail the attempt with the rejection as its error. If the result can never be stored, a
+                    # retry would only repeat the work, so discard the task.
                     is_permanent = isinstance(outcome, Complete) and error.reason in PERMANENT_REASONS
                     fallback = Failure(str(error), discard=is_permanent)

@@ -1,4 +1,4 @@
-"""Whose turn it is: the order in which a worker asks for the tasks of its queues."""
+"""Weighted fair ordering of a worker's queues."""
 
 from __future__ import annotations
 
@@ -10,23 +10,23 @@ if TYPE_CHECKING:
 
 
 class QueueWeights:
-    """Shares the places of a worker by weight between the queues that have tasks."""
+    """Shares a worker's slots by weight among the queues that have tasks."""
 
     def __init__(self, weights: Mapping[str, float]) -> None:
         self._weights = weights
-        # How many tasks each queue has had, divided by its weight.
+        # Tasks claimed from each queue, divided by its weight.
         self._shares = dict.fromkeys(weights, 0.0)
 
     def order(self) -> list[str]:
-        """Return the queues. The store gives the tasks of the first one that has any."""
+        """Return the queues in claim order. The store serves the first one that has tasks."""
         return sorted(self._shares, key=self._shares.__getitem__)
 
     def record(self, queues: Iterable[str]) -> None:
-        """Note the queue of each task that the store has given for this order."""
+        """Record the queue of each claimed task."""
         taken = Counter(queues)
         if not taken:
             return
-        # Queues before these were empty. That gives them no right to all places later on.
+        # Queues earlier in the order were empty. They must not build up credit while idle.
         level = max(self._shares[queue] for queue in taken)
         for queue, share in self._shares.items():
             self._shares[queue] = max(share, level) + taken[queue] / self._weights[queue]

@@ -1,4 +1,4 @@
-"""A worker: functions that do the tasks of queues."""
+"""The public `Worker` class: handler registration, signals and startup."""
 
 from __future__ import annotations
 
@@ -35,18 +35,17 @@ if TYPE_CHECKING:
 H = TypeVar("H", bound=Handler)
 
 DEADLINE_SECONDS = 5.0
-"""How long a request is tried again before the worker thinks anew about what it needs."""
+"""Retry deadline of the worker's requests. It is short, so that the engine regains control often."""
 
 
 class Worker:
-    """Claims tasks and calls a function for each.
+    """Claims tasks and calls a handler for each.
 
-    What the function returns is the task's result, and an exception fails the attempt. Functions run in
-    threads, or in processes if `processes` is set. Coroutines run on the event loop of the program.
+    The handler's return value is the task's result, and an exception fails the attempt. Functions run in
+    threads, or in processes if `processes` is set. Coroutines run on the application's event loop.
 
-    `concurrency` is how many tasks run at a time: 10, or one for each processor with `processes`. `lease`
-    replaces the length of the tasks' own leases. After a stop, running tasks have `grace` seconds to finish,
-    and are then released.
+    `concurrency` defaults to 10, or to the number of CPUs with `processes`. `lease` overrides the tasks'
+    lease duration. On shutdown, running tasks have `grace` seconds to finish before they are released.
     """
 
     def __init__(
@@ -75,18 +74,18 @@ class Worker:
         self._stop: Future[None] = Future()
 
     def handler(self, queue: str, *, weight: float = 1) -> Callable[[H], H]:
-        """Have the decorated function do the tasks of a queue.
+        """Register the decorated function as the handler of a queue.
 
-        Queues take turns. While both have tasks, one with `weight=3` gets three times as many as one with 1.
+        Queues share the worker by weight: while both have tasks, `weight=3` gets three times as many as 1.
         """
         if not 0 < weight < float("inf"):
-            raise ValueError(f"the weight of the queue {queue} must be greater than 0, and is {weight}")
+            raise ValueError(f"the weight of queue {queue} must be greater than 0, but is {weight}")
 
         def add(function: H) -> H:
             if queue in self._handlers:
-                raise ValueError(f"the queue {queue} has a handler already")
+                raise ValueError(f"queue {queue} already has a handler")
             if len(self._handlers) == CLAIM_QUEUES_MAX:
-                raise ValueError(f"a worker has at most {CLAIM_QUEUES_MAX} queues")
+                raise ValueError(f"a worker can serve at most {CLAIM_QUEUES_MAX} queues")
             self._handlers[queue] = function
             self._weights[queue] = weight
             return function
@@ -94,8 +93,8 @@ class Worker:
         return add
 
     def run(self) -> None:
-        """Work until SIGTERM or Ctrl-C, and end cleanly. A second signal ends the program at once."""
-        is_main = threading.current_thread() is threading.main_thread()  # Others get no signals.
+        """Run until SIGTERM or Ctrl-C, then shut down gracefully. A second signal exits immediately."""
+        is_main = threading.current_thread() is threading.main_thread()  # Other threads get no signals.
         numbers = (signal.SIGTERM, signal.SIGINT) if is_main else ()
         before = {number: signal.getsignal(number) for number in numbers}
 
@@ -112,12 +111,12 @@ class Worker:
                 signal.signal(number, handler or signal.SIG_DFL)
 
     def stop(self) -> None:
-        """Claim nothing more. Any thread may call this."""
+        """Begin a graceful shutdown. Safe to call from any thread."""
         if not self._stop.done():
             self._stop.set_result(None)
 
     async def serve(self) -> None:
-        """Work within a program on asyncio, until `stop` is called or this is cancelled."""
+        """Run inside an asyncio application, until `stop` is called or this is cancelled."""
         if not self._handlers:
             raise ValueError("the worker has no handler: decorate a function with @worker.handler(queue)")
         loop = asyncio.get_running_loop()
@@ -128,14 +127,14 @@ class Worker:
             else ThreadPool(self._options.concurrency)
         )
         if functions and isinstance(pool, ProcessPool):
-            # Functions that no other process can import fail here, and not at each task.
+            # Fail at startup if a handler cannot be pickled, rather than on every task.
             pickle.dumps(functions)
         runs: dict[str, Callable[[Task], Execution]] = {
             queue: partial(pool.run if handler in functions else partial(run_on_loop, loop), handler)
             for queue, handler in self._handlers.items()
         }
         store = AsyncStore(**asdict(self._settings), deadline=DEADLINE_SECONDS)
-        # The event loop begins coroutines at once, so none may wait there.
+        # The event loop starts coroutines immediately, so queuing would exceed the concurrency limit.
         queued = pool.queued if len(functions) == len(runs) else 0
         options = replace(self._options, queued=queued)
         engine = Engine(store, runs, QueueWeights(self._weights), options, self._stop)
@@ -160,10 +159,7 @@ class Worker:
 
 
 def _run(main: Coroutine[None, None, None]) -> None:
-    """Run this on an event loop of its own.
-
-    A sys.exit() in a task that a handler has started would end `asyncio.run`. Here it ends what waits for it.
-    """
+    """Like `asyncio.run`, except that sys.exit() in a task that a handler started does not stop the loop."""
     loop = asyncio.new_event_loop()
     asyncio.set_event_loop(loop)
     try:

@@ -1,1 +1,1 @@
-"""Each module is a command."""
+"""Django loads each module here as a command."""

@@ -16,24 +16,24 @@ from taskstore.worker import Worker
 
 
 class Command(BaseCommand):
-    """Does the tasks of a backend."""
+    """Runs the tasks of a backend."""
 
-    help = "Does the tasks of a TaskStore until SIGTERM or Ctrl-C"
+    help = "Run a TaskStore worker until SIGTERM or Ctrl-C"
 
     def add_arguments(self, parser: Any) -> None:
-        """Name the options."""
+        """Declare the options."""
         parser.add_argument(
             "--backend", default=DEFAULT_TASK_BACKEND_ALIAS, help="Name of the backend in TASKS"
         )
-        parser.add_argument("--queue", action="append", help="Only this queue. Can be given several times")
-        parser.add_argument("--concurrency", type=int, default=10, help="Tasks at a time, in threads")
-        parser.add_argument("--grace", type=float, default=25, help="Seconds for running tasks after SIGTERM")
+        parser.add_argument("--queue", action="append", help="Queue to process. Can be repeated")
+        parser.add_argument("--concurrency", type=int, default=10, help="Number of worker threads")
+        parser.add_argument("--grace", type=float, default=25, help="Shutdown grace period in seconds")
 
     def handle(self, *_: object, **options: Any) -> None:
-        """Work until a signal."""
+        """Run the worker until it receives a signal."""
         backend = task_backends[options["backend"]]
         if not isinstance(backend, Backend):
-            message = f"TASKS[{options['backend']!r}] is no backend of TaskStore"
+            message = f"TASKS[{options['backend']!r}] is not a TaskStore backend"
             raise CommandError(message)
         queues = options["queue"] or sorted(backend.queues)
         unknown = set(queues) - backend.queues
@@ -41,11 +41,11 @@ class Command(BaseCommand):
             message = f"TASKS[{backend.alias!r}] has no queue {min(unknown)!r}"
             raise CommandError(message)
         if not queues:
-            message = f"name a --queue, because TASKS[{backend.alias!r}] allows any"
+            message = f"--queue is required, because TASKS[{backend.alias!r}] does not list its queues"
             raise CommandError(message)
         name = socket.gethostname()
         worker = Worker(backend.store, concurrency=options["concurrency"], grace=options["grace"], name=name)
         for queue in queues:
             worker.handler(to_queue_name(queue))(partial(run, backend, name))
-        self.stdout.write(f"doing the tasks of {', '.join(queues)}")
+        self.stdout.write(f"processing queues: {', '.join(queues)}")
         worker.run()
