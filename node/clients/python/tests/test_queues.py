@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from taskstore import Create, Failure, NewTask, Store, StoreError, TaskNotFoundError
+from taskstore import Create, Failure, NewTask, Store, StoreError, StoreFullError, TaskNotFoundError
 from taskstore.transport.retry import Response
 
 if TYPE_CHECKING:
@@ -114,3 +114,19 @@ def test_delete_queue_raises_when_it_makes_no_progress(remaining: int) -> None:
     with pytest.raises(StoreError, match=f"queue mail was not deleted: {remaining} tasks remain") as raised:
         store.delete_queue("mail", with_tasks=True)
     assert (raised.value.reason, raised.value.facts) == ("WRONG_STATE", {"queue": "mail"})
+
+
+@pytest.mark.parametrize(("setting", "limit"), [("max_length", 2), ("max_bytes", 20)])
+def test_queue_limit_rejects_creates_until_a_task_finishes(store: Store, setting: str, limit: int) -> None:
+    queue, payload = setting, b"x" * 10
+    store.set_queue(queue, **{setting: limit})
+    assert store.set_queue(queue, running_max=1).rules[setting] == limit, "other updates keep the limit"
+    store.create_many(queue, [payload, payload])
+    assert store.stats(queue)["unfinished_bytes"] == 20
+    with pytest.raises(StoreFullError) as raised:
+        store.create(queue, payload)
+    assert (raised.value.facts["queue"], raised.value.facts["setting"]) == (queue, setting)
+    store.complete(store.claim(queue)[0])
+    store.create(queue, payload)
+    store.set_queue(queue, **{setting: 0})
+    store.create(queue, payload)
