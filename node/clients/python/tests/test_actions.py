@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from taskstore import Store, Task
 
 
-def test_a_task_can_be_cancelled_and_run_again(store: Store) -> None:
+def test_cancel_and_retry(store: Store) -> None:
     worker = Worker(store)
     started = threading.Event()
 
@@ -36,7 +36,7 @@ def test_a_task_can_be_cancelled_and_run_again(store: Store) -> None:
     assert store.get(created.id).result == "sent"
 
 
-def test_all_failures_of_a_queue_run_again(store: Store) -> None:
+def test_redrive_of_all_dead_letters(store: Store) -> None:
     store.create_many("mail", range(5))
     store.settle([(task, Failure("no apples", discard=True)) for task in store.claim("mail", tasks_max=4)])
     tomorrow = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(days=1)
@@ -48,7 +48,7 @@ def test_all_failures_of_a_queue_run_again(store: Store) -> None:
     assert store.stats("mail")["cancelled"] == 5
 
 
-def test_the_id_of_a_deleted_task_is_free(store: Store) -> None:
+def test_id_of_a_deleted_task_can_be_reused(store: Store) -> None:
     store.create("mail", 1, id="a")
     store.delete_task("a")
     store.delete_task("a")
@@ -57,7 +57,7 @@ def test_the_id_of_a_deleted_task_is_free(store: Store) -> None:
     assert not store.create("mail", 2, id="a").existed
 
 
-def test_a_handler_settles_its_task_together_with_records(
+def test_handler_settles_its_task_together_with_records(
     store: Store, caplog: pytest.LogCaptureFixture
 ) -> None:
     worker = Worker(store)
@@ -72,7 +72,7 @@ def test_a_handler_settles_its_task_together_with_records(
     assert not caplog.records, "the worker takes this for its own settle"
 
 
-def test_one_task_waits_for_each_unique_key(store: Store) -> None:
+def test_unique_key_deduplicates_waiting_tasks(store: Store) -> None:
     first = store.create("index", 1, unique_key="page-7")
     assert store.create("index", 2, unique_key="page-7") == (first.id, first.revision, True)
     last = store.create("index", 3, unique_key="page-7", replace=True)

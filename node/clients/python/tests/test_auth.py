@@ -34,7 +34,7 @@ def rbac_member(tmp_path: Path) -> Iterator[Member]:
     member.kill()
 
 
-def test_a_program_does_what_its_token_allows(rbac_member: Member, tmp_path: Path) -> None:
+def test_token_grants_only_its_permissions(rbac_member: Member, tmp_path: Path) -> None:
     with Store(rbac_member.endpoint) as stranger, pytest.raises(NotAllowedError, match="TOKEN_MISSING"):
         stranger.create("mail", 1)
     file = tmp_path / "token"
@@ -52,9 +52,7 @@ def test_a_program_does_what_its_token_allows(rbac_member: Member, tmp_path: Pat
 
 
 @pytest.mark.parametrize("is_renewed", [True, False])
-def test_the_file_is_read_once_more_after_a_token_has_expired(
-    rbac_member: Member, tmp_path: Path, *, is_renewed: bool
-) -> None:
+def test_expired_token_is_reloaded_once(rbac_member: Member, tmp_path: Path, *, is_renewed: bool) -> None:
     file = tmp_path / "token"
     file.write_text("expired")
     sent: list[str] = []
@@ -76,7 +74,7 @@ def test_the_file_is_read_once_more_after_a_token_has_expired(
     assert sent == ["expired", "web" * 16 if is_renewed else "expired"]
 
 
-def test_a_token_is_shown_only_where_nobody_else_reads_it(tmp_path: Path) -> None:
+def test_token_is_sent_only_over_tls_or_loopback(tmp_path: Path) -> None:
     file = tmp_path / "token"
     file.write_text(" secret\n")
     for url in (
@@ -90,7 +88,7 @@ def test_a_token_is_shown_only_where_nobody_else_reads_it(tmp_path: Path) -> Non
     assert auth_header(str(tmp_path / "none"), "http://localhost:7400") == {}
 
 
-def test_a_file_that_holds_no_token_is_refused(tmp_path: Path) -> None:
+def test_malformed_token_file_is_rejected(tmp_path: Path) -> None:
     file = tmp_path / "token"
     file.write_text("one\r\ntwo: three")
     with pytest.raises(NotAllowedError, match=f"the token in {file} must be one line"):

@@ -62,7 +62,7 @@ def test_workflows_retries_and_remote_control_work(shop: StoreShop) -> None:
     assert list(response.values()) == [{"ok": "pong"}]
 
 
-def test_a_late_note_of_a_retry_does_not_replace_the_result(shop: StoreShop) -> None:
+def test_late_retry_state_does_not_overwrite_the_result(shop: StoreShop) -> None:
     backend = shop.app.backend
     backend.store_result("a", None, "RETRY")
     note = backend.get(backend.get_key_for_task("a"))
@@ -71,7 +71,7 @@ def test_a_late_note_of_a_retry_does_not_replace_the_result(shop: StoreShop) -> 
     assert backend.get_result("a") == 7
 
 
-def test_a_stop_gives_waiting_tasks_back_at_once(shop: StoreShop) -> None:
+def test_shutdown_releases_prefetched_tasks_immediately(shop: StoreShop) -> None:
     worker = shop.worker()
     for number in range(6):
         shop.send("run", f"stop-{number}", 1)
@@ -114,9 +114,7 @@ def test_flower_shows_workers_and_their_tasks(shop: StoreShop) -> None:
     until(shows_a_result)
 
 
-def test_workers_go_on_after_a_restart_of_the_store(
-    tmp_path: Path, own_member: Member, namespace: str
-) -> None:
+def test_celery_workers_survive_a_store_restart(tmp_path: Path, own_member: Member, namespace: str) -> None:
     shop = StoreShop(tmp_path, own_member.endpoint, namespace)
     try:
         shop.worker()
@@ -133,7 +131,7 @@ def test_workers_go_on_after_a_restart_of_the_store(
         shop.close()
 
 
-def test_tasks_go_on_through_an_outage_that_is_longer_than_the_deadline(
+def test_tasks_survive_an_outage_longer_than_the_deadline(
     tmp_path: Path, own_member: Member, namespace: str
 ) -> None:
     shop = StoreShop(tmp_path, own_member.endpoint, namespace, f"&deadline={LEASE}")
@@ -170,7 +168,7 @@ def test_queues_may_have_any_name(connection: Any, store: Store) -> None:
     assert "orders" in {queue.name for queue in store.queues()}
 
 
-def test_a_message_that_is_put_back_comes_again_and_says_so(connection: Any) -> None:
+def test_requeued_message_is_marked_as_redelivered(connection: Any) -> None:
     with connection.SimpleQueue("orders") as queue:
         queue.put({"apples": 2}, headers={"id": "order-7"})
         first = queue.get(timeout=TIMEOUT)
@@ -182,7 +180,7 @@ def test_a_message_that_is_put_back_comes_again_and_says_so(connection: Any) -> 
         again.ack()
 
 
-def test_a_rejected_message_is_dead_lettered_with_its_payload(connection: Any, store: Store) -> None:
+def test_rejected_message_is_dead_lettered_with_its_payload(connection: Any, store: Store) -> None:
     with connection.SimpleQueue("orders") as queue:
         queue.put({"apples": 2})
         queue.get(timeout=TIMEOUT).reject()
@@ -193,7 +191,7 @@ def test_a_rejected_message_is_dead_lettered_with_its_payload(connection: Any, s
         assert queue.get(timeout=TIMEOUT).payload == {"apples": 2}
 
 
-def test_a_dropped_connection_keeps_only_the_tasks_that_run(
+def test_dropped_connection_keeps_only_the_tasks_that_run(
     member: Member, namespace: str, store: Store
 ) -> None:
     """Celery drops a broken connection this way, and forgets the tasks that have not started."""
@@ -216,7 +214,7 @@ def test_a_dropped_connection_keeps_only_the_tasks_that_run(
     assert store.stats("orders")["abandoned_total"] == 0
 
 
-def test_a_payload_of_another_program_is_discarded_with_the_reason(connection: Any, store: Store) -> None:
+def test_foreign_payload_is_dead_lettered_with_a_reason(connection: Any, store: Store) -> None:
     store.create("orders", "no message", id="strange")
     with connection.SimpleQueue("orders") as queue:
 
@@ -234,16 +232,19 @@ def test_a_payload_of_another_program_is_discarded_with_the_reason(connection: A
     [
         ("taskstore+http://ada:secret@localhost", "must not contain a user or password"),
         ("taskstore+http://localhost?leese=3", "unknown option 'leese'"),
-        ("taskstore+http://localhost?lease=soon", "lease must be a positive number of seconds, but is 'soon'"),
+        (
+            "taskstore+http://localhost?lease=soon",
+            "lease must be a positive number of seconds, but is 'soon'",
+        ),
         ("taskstore+http://localhost?ca_file=/none", "does not use TLS"),
     ],
 )
-def test_a_wrong_url_says_what_is_wrong(url: str, error: str) -> None:
+def test_invalid_url_is_explained(url: str, error: str) -> None:
     with pytest.raises(ValueError, match=error):
         StoreUrl.read(url, {})
 
 
-def test_the_url_takes_what_a_client_takes() -> None:
+def test_url_accepts_all_client_settings() -> None:
     options = {"namespace": "shop", "server_name": "demo", "token_file": "/none"}
     query = "&".join(f"{name}={value}" for name, value in options.items())
     assert dict(StoreUrl.read(f"taskstore+http://localhost?{query}", {}).store).items() >= options.items()

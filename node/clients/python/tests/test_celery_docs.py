@@ -19,7 +19,7 @@ BLOCK = re.compile(r"^```(?P<words>.*)\n(?P<text>(?:.*\n)*?)```$", re.MULTILINE)
 SECONDS_MAX = 300
 
 
-def test_the_page_of_celery_works(tmp_path: Path, member: Member) -> None:
+def test_celery_docs_examples_run(tmp_path: Path, member: Member) -> None:
     commands = ["set -eu -o pipefail"]
     for block in BLOCK.finditer(PAGE.read_text()):
         text = block["text"].replace("localhost:7400", f"{member.endpoint}/page")

@@ -33,7 +33,9 @@ def url(rbac_member: RbacMember, name: str) -> str:
     return f"taskstore+http://{rbac_member.endpoint}?token_file={rbac_member.token_file(name)}"
 
 
-def test_an_app_needs_no_other_rights(rbac_member: RbacMember, member: Member, tmp_path: Path) -> None:
+def test_documented_celery_permissions_are_sufficient(
+    rbac_member: RbacMember, member: Member, tmp_path: Path
+) -> None:
     settings = dict.fromkeys(("broker_url", "result_backend"), url(rbac_member, "celery-worker"))
     with closing(Shop(tmp_path, settings, member.endpoint)) as shop:
         worker = shop.worker("-E")
@@ -54,7 +56,7 @@ def test_an_app_needs_no_other_rights(rbac_member: RbacMember, member: Member, t
     assert "NOT_ALLOWED" not in (tmp_path / "0.log").read_text()
 
 
-def test_a_missing_right_or_token_is_named(rbac_member: RbacMember) -> None:
+def test_missing_permission_or_token_is_reported(rbac_member: RbacMember) -> None:
     with Connection(url(rbac_member, "cron")) as connection:
         with pytest.raises(NotAllowedError, match="lacks the right Create on queue other"):
             connection.Producer().publish("no", routing_key="other")
@@ -65,9 +67,7 @@ def test_a_missing_right_or_token_is_named(rbac_member: RbacMember) -> None:
             connection.connect()
 
 
-def test_a_worker_empties_an_expired_mailbox(
-    rbac_member: RbacMember, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_worker_empties_an_expired_mailbox(rbac_member: RbacMember, monkeypatch: pytest.MonkeyPatch) -> None:
     exchange = Exchange("mailboxes", type="fanout")
     with Connection(url(rbac_member, "celery-worker")) as connection:
         Queue("mailbox", exchange, expires=10)(connection).declare()

@@ -121,13 +121,13 @@ def run(folder: Path, member: Member, *words: str, redis: int = 0) -> None:
     suites.run(folder, variables, *words)
 
 
-def test_the_suite_of_kombu(tmp_path: Path, member: Member) -> None:
+def test_kombu_suite(tmp_path: Path, member: Member) -> None:
     folder = suites.source("kombu", tmp_path)
     (folder / "t/integration/test_taskstore.py").write_text(KOMBU)
     run(folder, member, "t/integration/test_taskstore.py")
 
 
-def test_the_suite_of_celery(tmp_path: Path, member: Member) -> None:
+def test_celery_suite(tmp_path: Path, member: Member) -> None:
     folder = suites.source("celery", tmp_path)
     is_all = os.environ.get("CELERY_SUITE") == "all"
     left_out = suites.but(LEFT_OUT if is_all else {**LEFT_OUT, **LARGE})

@@ -51,7 +51,7 @@ def runs(shop: Shop, broker: Broker, name: str) -> int:
 
 
 @pytest.mark.parametrize(("kind", "again"), [(STORE, False), (REDIS, True)])
-def test_a_task_with_an_eta_of_twice_the_lease(play: Play, kind: type[Broker], *, again: bool) -> None:
+def test_task_with_an_eta_of_twice_the_lease(play: Play, kind: type[Broker], *, again: bool) -> None:
     shop, broker = play(kind)
     shop.worker()
     shop.send("run", f"{kind.__name__}-late", 0, countdown=2 * LEASE)
@@ -59,7 +59,7 @@ def test_a_task_with_an_eta_of_twice_the_lease(play: Play, kind: type[Broker], *
 
 
 @pytest.mark.parametrize(("kind", "again"), [(STORE, False), (REDIS, True)])
-def test_a_task_of_three_leases(play: Play, kind: type[Broker], *, again: bool) -> None:
+def test_task_of_three_leases(play: Play, kind: type[Broker], *, again: bool) -> None:
     shop, broker = play(kind)
     shop.worker()
     shop.send("run", f"{kind.__name__}-long", 3 * LEASE)
@@ -67,7 +67,7 @@ def test_a_task_of_three_leases(play: Play, kind: type[Broker], *, again: bool) 
 
 
 @pytest.mark.parametrize("kind", [STORE, REDIS])
-def test_a_killed_worker_loses_nothing(play: Play, kind: type[Broker]) -> None:
+def test_killed_worker_loses_nothing(play: Play, kind: type[Broker]) -> None:
     shop, _ = play(kind)
     first = shop.worker()
     names = [f"{kind.__name__}-kill-{number}" for number in range(6)]
@@ -88,7 +88,7 @@ def test_a_killed_worker_loses_nothing(play: Play, kind: type[Broker]) -> None:
         (REDIS, signal.SIGKILL, False),
     ],
 )
-def test_a_restart_of_the_broker(
+def test_restart_of_the_broker(
     play: Play, kind: type[Broker], number: signal.Signals, *, is_all_done: bool
 ) -> None:
     shop, broker = play(kind)
@@ -104,7 +104,7 @@ def test_a_restart_of_the_broker(
     assert all(shop.count(name) for name in names) == is_all_done
 
 
-def test_the_leader_of_the_store_dies_under_load(play: Play) -> None:
+def test_store_failover_under_load(play: Play) -> None:
     shop, broker = play(ThreeMembers)
     shop.worker()
     names = [f"ThreeMembers-{number}" for number in range(400)]

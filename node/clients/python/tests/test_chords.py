@@ -64,7 +64,7 @@ def lives(store: Store) -> dict[str, timedelta]:
     return {record.key: record.expires - now for record in store.records(limit=None) if record.expires}
 
 
-def test_what_a_chord_needs_outlasts_other_results_until_its_end(app: Any, store: Store) -> None:
+def test_chord_results_do_not_expire_before_the_chord_ends(app: Any, store: Store) -> None:
     frozen(app, 2).apply_async()
     first, last = take(store)
     finish(app, first)
@@ -76,7 +76,7 @@ def test_what_a_chord_needs_outlasts_other_results_until_its_end(app: Any, store
     assert max(lives(store).values()) <= timedelta(seconds=RESULT_SECONDS + 1)
 
 
-def test_an_app_says_how_long_its_chords_may_take(app: Any, store: Store) -> None:
+def test_chord_expiry_is_configurable(app: Any, store: Store) -> None:
     app.conf.result_chord_expires = timedelta(days=90)
     frozen(app, 2).apply_async()
     finish(app, take(store)[0])
@@ -84,7 +84,7 @@ def test_an_app_says_how_long_its_chords_may_take(app: Any, store: Store) -> Non
 
 
 @pytest.mark.parametrize("order", [(0, 1, 2, 3), (0, 2, 1, 3), (2, 0, 3, 1)])
-def test_a_header_that_is_sent_twice_has_one_body(app: Any, store: Store, order: tuple[int, ...]) -> None:
+def test_header_that_is_sent_twice_has_one_body(app: Any, store: Store, order: tuple[int, ...]) -> None:
     whole = frozen(app, 2)
     whole.apply_async()
     whole.apply_async()
@@ -96,7 +96,7 @@ def test_a_header_that_is_sent_twice_has_one_body(app: Any, store: Store, order:
     assert max(lives(store).values()) <= timedelta(seconds=RESULT_SECONDS + 1), "late parts leave nothing"
 
 
-def test_a_chord_that_is_sent_after_its_end_runs_again(app: Any, store: Store) -> None:
+def test_chord_that_is_sent_after_its_end_runs_again(app: Any, store: Store) -> None:
     whole = frozen(app, 2)
     for _ in range(2):
         whole.apply_async()
@@ -105,7 +105,7 @@ def test_a_chord_that_is_sent_after_its_end_runs_again(app: Any, store: Store) -
         assert bodies(app, store) == [[0, 1]]
 
 
-def test_a_part_that_ends_twice_at_the_same_time_sends_one_body(
+def test_part_that_ends_twice_at_the_same_time_sends_one_body(
     app: Any, store: Store, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     frozen(app, 1).apply_async()
@@ -126,7 +126,7 @@ def test_a_part_that_ends_twice_at_the_same_time_sends_one_body(
     assert bodies(app, store) == [[0]]
 
 
-def test_a_chord_may_have_more_parts_than_a_record_holds(app: Any, store: Store) -> None:
+def test_chord_may_have_more_parts_than_a_record_holds(app: Any, store: Store) -> None:
     """All header tasks but the last are finished in bulk, because one by one would take minutes."""
     backend = app.backend
     parts = [app.AsyncResult(str(uuid.uuid4())) for _ in range(10_000)]
@@ -145,7 +145,7 @@ def test_a_chord_may_have_more_parts_than_a_record_holds(app: Any, store: Store)
 
 
 @pytest.mark.parametrize("more", [-1, 0, 1])
-def test_a_saved_group_comes_back_whole(app: Any, more: int) -> None:
+def test_saved_group_round_trips(app: Any, more: int) -> None:
     key = app.backend.get_key_for_group("group")
     for size in (3 * (256 << 10), (256 << 10) + more):
         app.backend.set(key, b"x" * size)

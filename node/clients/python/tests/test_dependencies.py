@@ -46,7 +46,7 @@ def family(name: str, count: int) -> list[NewTask]:
     return [NewTask(id=name), *parts]
 
 
-def test_a_parent_waits_for_the_children_of_all_requests(member: Member, namespace: str) -> None:
+def test_parent_waits_for_the_children_of_all_requests(member: Member, namespace: str) -> None:
     with Interrupted(member.endpoint, namespace=namespace) as store:
         # The last parent would end the first request, and its children begin the next one.
         tasks = [*family("a", 997), *family("b", 1_100)]
@@ -59,7 +59,7 @@ def test_a_parent_waits_for_the_children_of_all_requests(member: Member, namespa
         assert store.stats("parts")["completed"] == len(tasks)
 
 
-def test_a_producer_that_died_can_create_the_same_family_again(member: Member, namespace: str) -> None:
+def test_crashed_producer_can_repeat_the_batch(member: Member, namespace: str) -> None:
     with Interrupted(member.endpoint, namespace=namespace) as store:
         store.requests_max = 2
         with pytest.raises(KeyboardInterrupt):
@@ -73,7 +73,7 @@ def test_a_producer_that_died_can_create_the_same_family_again(member: Member, n
         assert all(one.existed for one in store.create_many("parts", family("report", 2_500)))
 
 
-def test_a_family_is_not_begun_without_the_right_to_finish_it(tmp_path: Path) -> None:
+def test_nothing_is_created_without_the_manage_permission(tmp_path: Path) -> None:
     rules = """[
       {to: [{token: web}], may: [Create, Read], queues: [parts]},
       {to: [{token: web}], may: [Manage], queues: [others]},
@@ -94,7 +94,7 @@ def test_a_family_is_not_begun_without_the_right_to_finish_it(tmp_path: Path) ->
         rbac_member.kill()
 
 
-def test_a_child_that_cannot_be_freed_is_named(member: Member, namespace: str) -> None:
+def test_held_child_that_cannot_be_released_is_reported(member: Member, namespace: str) -> None:
     class Disturbed(Store):
         def _send(self, attempt: Attempt) -> Response | NoResponse:
             if b'"ids"' in (attempt.content or b""):
@@ -107,7 +107,7 @@ def test_a_child_that_cannot_be_freed_is_named(member: Member, namespace: str) -
     assert rejected.value.errors[0].reason == "TASK_NOT_FOUND"
 
 
-def test_the_last_of_a_line_of_first_children_is_held() -> None:
+def test_end_of_a_chain_of_first_children_is_held() -> None:
     line = [NewTask(id="a"), NewTask(id="b", parent="a"), NewTask(id="c", parent="b")]
     others = [NewTask(parent="a") for _ in range(1_000)]
     assert CreatePlan.plan([*line, *others]).held == [2]

@@ -154,7 +154,7 @@ def test_tasks_give_results_and_errors(worker: subprocess.Popen[bytes]) -> None:
 
 
 @pytest.mark.usefixtures("worker")
-def test_a_result_has_its_task_as_it_was_enqueued() -> None:
+def test_result_has_its_task_as_it_was_enqueued() -> None:
     import shop_tasks  # noqa: PLC0415
 
     for changed in (
@@ -169,7 +169,7 @@ def test_a_result_has_its_task_as_it_was_enqueued() -> None:
 
 @pytest.mark.parametrize("worker", [["--backend=guarded"]], indirect=True)
 @pytest.mark.usefixtures("worker")
-def test_a_project_needs_only_the_rights_of_the_page(rbac_member: RbacMember) -> None:
+def test_documented_django_permissions_are_sufficient(rbac_member: RbacMember) -> None:
     import shop_tasks  # noqa: PLC0415
 
     sent = shop_tasks.add.using(backend="guarded").enqueue(1, b=2)
@@ -178,7 +178,7 @@ def test_a_project_needs_only_the_rights_of_the_page(rbac_member: RbacMember) ->
         assert store.result(sent.id, TIMEOUT)["value"] == 3
 
 
-def test_the_highest_priority_comes_first(shop: Path) -> None:  # noqa: ARG001
+def test_highest_priority_comes_first(shop: Path) -> None:  # noqa: ARG001
     import shop_tasks  # noqa: PLC0415
 
     store = task_backends["default"].store
@@ -191,7 +191,7 @@ def test_the_highest_priority_comes_first(shop: Path) -> None:  # noqa: ARG001
     assert priorities == {-100: 9, -1: 5, 0: 4, 1: 4, 100: 0}
 
 
-def test_an_unknown_option_is_named(shop: Path) -> None:  # noqa: ARG001
+def test_unknown_option_is_named(shop: Path) -> None:  # noqa: ARG001
     backend = type(task_backends["default"])
     with pytest.raises(
         ImproperlyConfigured, match="unknown option 'endpoint'; valid options are attempts_max, ca_file"

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 REPORTS = Path(__file__).parents[1] / "examples/reports"
 
 
-def test_a_report_is_ordered_made_and_shown(
+def test_reports_example_end_to_end(
     member: Member, namespace: str, program: Callable[[str], WorkerProcess], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("TASKSTORE_ENDPOINTS", member.endpoint)

@@ -79,7 +79,9 @@ def nowhere() -> str:
     return f"127.0.0.1:{free_ports(1)[0]}"
 
 
-def test_a_lost_answer_changes_nothing(member: Member, lossy: LosesAnswers, namespace: str) -> None:
+def test_retry_after_a_lost_response_is_idempotent(
+    member: Member, lossy: LosesAnswers, namespace: str
+) -> None:
     with Store([lossy.endpoint, nowhere(), member.endpoint], namespace=namespace) as store:
         assert store.create("mail", 1).existed is True, "the first attempt had created it"
         assert store.stats("mail")["created_total"] == 1
@@ -93,7 +95,7 @@ def test_a_lost_answer_changes_nothing(member: Member, lossy: LosesAnswers, name
 
 
 @pytest.mark.parametrize("lost", [0, 1_000])
-def test_without_an_answer_the_error_says_whether_anything_was_done(
+def test_error_distinguishes_unavailable_from_unknown_outcome(
     member: Member,
     namespace: str,
     caplog: pytest.LogCaptureFixture,
@@ -112,7 +114,7 @@ def test_without_an_answer_the_error_says_whether_anything_was_done(
 
 
 @pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
-def test_a_forked_process_gets_connections_of_its_own(store: Store) -> None:
+def test_forked_process_gets_connections_of_its_own(store: Store) -> None:
     store.create("mail")
     children = []
     for _ in range(3):
@@ -124,7 +126,7 @@ def test_a_forked_process_gets_connections_of_its_own(store: Store) -> None:
 
 
 @pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
-def test_a_process_that_is_forked_during_a_call_can_call(store: Store) -> None:
+def test_process_that_is_forked_during_a_call_can_call(store: Store) -> None:
     """Forks while another thread is reading a response, and so holds any lock that this takes."""
     is_reading, has_forked = threading.Event(), threading.Event()
 
@@ -153,7 +155,7 @@ def test_a_process_that_is_forked_during_a_call_can_call(store: Store) -> None:
 
 
 @pytest.mark.parametrize("is_async", [False, True])
-def test_a_deadline_includes_the_look_up_of_a_name(monkeypatch: pytest.MonkeyPatch, is_async: bool) -> None:  # noqa: FBT001
+def test_deadline_includes_dns_lookup(monkeypatch: pytest.MonkeyPatch, is_async: bool) -> None:  # noqa: FBT001
     is_over = threading.Event()
     known = socket.getaddrinfo
 
@@ -179,7 +181,7 @@ def test_a_deadline_includes_the_look_up_of_a_name(monkeypatch: pytest.MonkeyPat
     is_over.set()
 
 
-def test_settings_that_can_never_work_are_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_invalid_settings_are_rejected(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TASKSTORE_ENDPOINTS", "a:1, [::1]:2,https://tasks.example.com")
     assert Store().settings.urls == ("http://a:1", "http://[::1]:2", "https://tasks.example.com:7400")
     with pytest.raises(ValueError, match="the endpoint 'a:1/v1' must be host:port"):

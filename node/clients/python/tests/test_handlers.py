@@ -30,7 +30,7 @@ async def exits_in_a_task() -> None:
 
 
 @pytest.mark.parametrize("how", [exits, exits_in_a_task])
-def test_an_exit_in_a_coroutine_ends_one_attempt(store: Store, how: Callable[[], Any]) -> None:
+def test_exit_in_a_coroutine_ends_one_attempt(store: Store, how: Callable[[], Any]) -> None:
     worker = Worker(store)
     others = [0]
 
@@ -52,7 +52,7 @@ def test_an_exit_in_a_coroutine_ends_one_attempt(store: Store, how: Callable[[],
         assert store.result(long) == "sent", "a coroutine on the same loop goes on"
 
 
-def test_work_is_not_repeated_for_a_result_that_cannot_be_kept(store: Store) -> None:
+def test_unstorable_result_is_not_retried(store: Store) -> None:
     worker = Worker(store)
     store.set_queue("mail", retry_first=0.01, retry_max=0.01)
     runs: Counter[str] = Counter()
@@ -87,7 +87,7 @@ def test_work_is_not_repeated_for_a_result_that_cannot_be_kept(store: Store) -> 
     assert runs == {name: 1 + (name == "no JSON") for name in results}
 
 
-def test_what_is_not_a_result_is_not_taken_for_one(store: Store) -> None:
+def test_lazy_or_exception_return_value_fails_the_attempt(store: Store) -> None:
     worker = Worker(store)
     returns = {"failure": Failure("no apples"), "complete": Complete("sent"), "map": map(str, "ab")}
     worker.handler("mail")(lambda task: returns[task.payload])
@@ -110,7 +110,7 @@ class NoSuchAddressError(Failure):
         self.address = address
 
 
-def test_failures_of_a_program_are_its_own_classes(store: Store) -> None:
+def test_failure_can_be_subclassed(store: Store) -> None:
     worker = Worker(store)
 
     @worker.handler("mail")
@@ -126,7 +126,7 @@ def test_failures_of_a_program_are_its_own_classes(store: Store) -> None:
             store.result(store.create("mail", "soon", attempts_max=1).id)
 
 
-def test_tasks_go_back_when_the_program_of_their_worker_ends(
+def test_tasks_are_released_when_the_application_exits(
     store: Store, program: Callable[[str], WorkerProcess]
 ) -> None:
     worker = program("""
@@ -154,7 +154,7 @@ asyncio.run(main())
     assert (task.state, task.attempts) == (("AVAILABLE", 0) if is_told else ("RETRYABLE", 1))
 
 
-def test_queues_with_tasks_share_the_places_by_weight() -> None:
+def test_busy_queues_share_slots_by_weight() -> None:
     weights = QueueWeights({"reports": 1, "mail": 3})
     for _ in range(100):
         weights.record(["reports"])
@@ -167,7 +167,7 @@ def test_queues_with_tasks_share_the_places_by_weight() -> None:
         Worker(Store()).handler("mail", weight=0)
 
 
-def test_a_mail_does_not_wait_for_all_reports(store: Store) -> None:
+def test_busy_queue_does_not_starve_another(store: Store) -> None:
     worker = Worker(store, concurrency=1)
     done: list[str] = []
 
@@ -187,7 +187,7 @@ def test_a_mail_does_not_wait_for_all_reports(store: Store) -> None:
     assert done.index("mail") < 500, "only what the worker has claimed already comes first"
 
 
-def test_a_release_may_be_a_class_of_the_program(store: Store) -> None:
+def test_release_can_be_subclassed(store: Store) -> None:
     class NotMineError(Release):
         def __init__(self) -> None:
             pass

@@ -42,7 +42,7 @@ def read(data: bytes, size: int) -> ParsedResponse:
 
 @pytest.mark.parametrize("size", [1, 2, 7, 1_000])
 @pytest.mark.parametrize("kind", RESPONSES)
-def test_an_answer_is_read(kind: str, size: int) -> None:
+def test_response_is_parsed(kind: str, size: int) -> None:
     data, content, must_close = RESPONSES[kind]
     response, closes = read(data, size)
     assert (response.status, response.headers["retry-after"], response.content) == (200, "3", content)
@@ -61,12 +61,12 @@ def test_an_answer_is_read(kind: str, size: int) -> None:
         (b"HTTP/1.1 200 OK\r\n" + b"a: b\r\n" * 20_000, "headers exceed 65536 bytes"),
     ],
 )
-def test_what_is_no_answer_is_an_error(data: bytes, error: str) -> None:
+def test_malformed_response_is_an_error(data: bytes, error: str) -> None:
     with pytest.raises(ConnectionError, match=error):
         read(data, 1_000)
 
 
-def test_bytes_after_an_answer_end_the_connection() -> None:
+def test_trailing_bytes_close_the_connection() -> None:
     assert read(OK + b"content-length: 2\r\n\r\n{}{}", 1_000) == ParsedResponse(
         Response(200, {"retry-after": "3", "content-length": "2"}, b"{}"), must_close=True
     )

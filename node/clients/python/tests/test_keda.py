@@ -21,7 +21,7 @@ PAGE = Path(__file__).parents[4] / "docs/queues.md"
 TRIGGER = re.compile(r"url: https://\S+?(/v1/\S+)\n\s+valueLocation: (\w+)")
 
 
-def test_keda_reads_how_much_work_there_is(member: Member, store: Store, namespace: str) -> None:
+def test_keda_reads_the_backlog(member: Member, store: Store, namespace: str) -> None:
     triggers = TRIGGER.findall(PAGE.read_text())
     assert [place for _, place in triggers] == ["available", "running"]
 
@@ -43,7 +43,7 @@ def test_keda_reads_how_much_work_there_is(member: Member, store: Store, namespa
     assert asked() == [3, 2]
 
 
-def test_keda_shows_its_token_to_a_store_with_rules(tmp_path: Path) -> None:
+def test_keda_authenticates_with_a_token(tmp_path: Path) -> None:
     rbac_member = RbacMember(tmp_path, rules_from_docs("queues.md", "keda"))
     try:
         for path, place in TRIGGER.findall(PAGE.read_text()):

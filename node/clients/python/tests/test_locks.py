@@ -35,7 +35,7 @@ def near_the_end(monkeypatch: pytest.MonkeyPatch) -> Callable[[], None]:
     return lambda: monkeypatch.setattr(locks, "time", SimpleNamespace(monotonic=lambda: moment))
 
 
-def test_a_holder_knows_that_its_lock_is_lost_before_the_lease_ends(
+def test_holder_knows_that_its_lock_is_lost_before_the_lease_ends(
     own_member: Member, near_the_end: Callable[[], None]
 ) -> None:
     store = Store(own_member.endpoint)
@@ -47,7 +47,9 @@ def test_a_holder_knows_that_its_lock_is_lost_before_the_lease_ends(
     store.close()
 
 
-def test_a_holder_on_asyncio_knows_it_too(own_member: Member, near_the_end: Callable[[], None]) -> None:
+def test_async_lock_is_lost_before_the_lease_ends(
+    own_member: Member, near_the_end: Callable[[], None]
+) -> None:
     async def hold() -> None:
         async with AsyncStore(own_member.endpoint) as store, store.lock("leader", lease=LONG_LEASE) as lock:
             silence(own_member)
@@ -59,7 +61,7 @@ def test_a_holder_on_asyncio_knows_it_too(own_member: Member, near_the_end: Call
         asyncio.run(hold())
 
 
-def test_a_lock_that_was_lost_stays_so_when_the_store_answers_again(
+def test_lost_lock_stays_lost_when_the_store_recovers(
     own_member: Member, caplog: pytest.LogCaptureFixture
 ) -> None:
     store = Store(own_member.endpoint)

@@ -56,7 +56,7 @@ def change_while_copying(old: Tables, write: Callable[[str, int | None], object]
     assert differences(old, store, "aliases") == ["products:1"]
 
 
-def test_tables_of_redis_move_while_the_app_writes(tmp_path: Path, store: Store) -> None:
+def test_live_migration_from_redis(tmp_path: Path, store: Store) -> None:
     server = RedisServer(tmp_path / "redis")
     tables = RedisTables(server.client)
 
@@ -77,7 +77,7 @@ def test_tables_of_redis_move_while_the_app_writes(tmp_path: Path, store: Store)
         server.close()
 
 
-def test_tables_of_sqlite_move_while_the_app_writes(tmp_path: Path, store: Store) -> None:
+def test_live_migration_from_sqlite(tmp_path: Path, store: Store) -> None:
     database = sqlite3.connect(tmp_path / "app.db", check_same_thread=False, isolation_level=None)
     database.execute("CREATE TABLE aliases (name TEXT PRIMARY KEY, position INTEGER, expires_at REAL)")
 
@@ -91,7 +91,7 @@ def test_tables_of_sqlite_move_while_the_app_writes(tmp_path: Path, store: Store
     database.close()
 
 
-def test_celery_takes_its_tasks_along(tmp_path: Path, member: Member) -> None:
+def test_celery_migrate_moves_waiting_tasks(tmp_path: Path, member: Member) -> None:
     """`celery migrate` moves tasks that wait, and those with an ETA."""
     brokers = [kind(tmp_path, LEASE) for kind in (OneRedis, OneMember)]
     old, new = brokers

@@ -10,7 +10,7 @@ from taskstore.worker import prefetch
 from taskstore.worker.prefetch import PrefetchBuffer
 
 
-def test_short_tasks_are_claimed_ahead_and_long_ones_are_not(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_short_tasks_are_prefetched(monkeypatch: pytest.MonkeyPatch) -> None:
     now = time.monotonic()
     tasks: PrefetchBuffer[int] = PrefetchBuffer()
 
@@ -32,7 +32,7 @@ def test_short_tasks_are_claimed_ahead_and_long_ones_are_not(monkeypatch: pytest
     assert claim(2, 2, 10) == 2, "tasks take ten seconds"
 
 
-def test_tasks_that_wait_too_long_are_given_back() -> None:
+def test_overdue_prefetched_tasks_are_released() -> None:
     tasks: PrefetchBuffer[str] = PrefetchBuffer()
     before = time.monotonic()
     tasks.add(["one", "two"], 2, before, lease=30)

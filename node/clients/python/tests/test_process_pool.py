@@ -52,7 +52,7 @@ async def outcomes(runs: list[Execution]) -> list[Outcome]:
     return await asyncio.gather(*(asyncio.wrap_future(run.ended) for run in runs))
 
 
-def test_tasks_behind_a_long_one_can_be_left(tmp_path: Path) -> None:
+def test_prefetched_tasks_behind_a_slow_one_can_be_withdrawn(tmp_path: Path) -> None:
     gate = tmp_path / "gate"
     gate.touch()
 
@@ -71,9 +71,7 @@ def test_tasks_behind_a_long_one_can_be_left(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("place", [0, 3])
-def test_a_crash_fails_one_task_and_those_behind_it_run_in_another_process(
-    tmp_path: Path, place: int
-) -> None:
+def test_crash_fails_one_task_and_those_behind_it_run_in_another_process(tmp_path: Path, place: int) -> None:
     async def steps(start: Start) -> None:
         runs = [start(notes.crash if number == place else notes.note, str(number)) for number in range(9)]
         failed = (await outcomes(runs))[place]
@@ -84,7 +82,7 @@ def test_a_crash_fails_one_task_and_those_behind_it_run_in_another_process(
     assert noted == [str(number) for number in range(9) if number != place]
 
 
-def test_a_cancelled_task_takes_none_of_the_others_with_it(tmp_path: Path) -> None:
+def test_cancelling_a_task_does_not_affect_prefetched_ones(tmp_path: Path) -> None:
     gate = tmp_path / "gate"
     gate.touch()
 

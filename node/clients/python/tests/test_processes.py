@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_a_signal_to_all_processes_leaves_running_tasks_their_time(
+def test_signal_to_all_processes_respects_the_grace_period(
     store: Store, program: Callable[[str], WorkerProcess], number: signal.Signals
 ) -> None:
     worker = program(f"""{HEAD}
@@ -39,7 +39,7 @@ def work(task: Task) -> str:
     assert store.get(task_id).result == "done"
 
 
-def test_a_signal_to_a_process_that_still_starts_is_for_the_worker_alone(
+def test_starting_handler_process_ignores_signals(
     program: Callable[[str], WorkerProcess],
 ) -> None:
     worker = program(f"""{HEAD}
@@ -58,7 +58,7 @@ def work(task: Task) -> str:
     assert worker.output.read_text() == "importing\nended cleanly\n"
 
 
-def test_handlers_may_start_processes_which_end_with_theirs(
+def test_subprocesses_exit_with_their_handler_process(
     store: Store, program: Callable[[str], WorkerProcess]
 ) -> None:
     worker = program(f"""{HEAD}
@@ -96,7 +96,7 @@ def work(task: Task) -> int:
     until(lambda: all(map(_is_gone, started)), "the end of the processes of a killed handler")
 
 
-def test_a_process_is_ended_when_its_lease_is_lost(
+def test_process_is_ended_when_its_lease_is_lost(
     store: Store, program: Callable[[str], WorkerProcess]
 ) -> None:
     worker = program(f"""{HEAD}
@@ -124,7 +124,7 @@ def work(task: Task) -> int:
     assert store.result(store.create("mail").id) != first
 
 
-def test_another_worker_does_the_task_of_a_killed_one(
+def test_task_of_a_killed_worker_is_redelivered(
     store: Store, program: Callable[[str], WorkerProcess]
 ) -> None:
     text = f"""{HEAD}

@@ -38,7 +38,7 @@ def test_every_field_of_the_store_has_its_option(
     assert {names.get(field, field) for field in fields} == set(known.__annotations__) | others
 
 
-def test_a_task_is_read_from_a_store_with_fewer_or_more_fields() -> None:
+def test_task_is_read_from_a_store_with_fewer_or_more_fields() -> None:
     body = {
         "id": "a",
         "queue": "mail",
@@ -66,6 +66,6 @@ def test_a_task_is_read_from_a_store_with_fewer_or_more_fields() -> None:
 
 
 @pytest.mark.parametrize(("made", "given"), [(Task, {"id": "a"}), (Record, {"key": "a", "value": b""})])
-def test_tasks_and_records_cannot_be_made_without_their_first_fields(made: Any, given: Any) -> None:
+def test_task_and_record_have_required_fields(made: Any, given: Any) -> None:
     with pytest.raises(TypeError, match="missing 1 required"):
         made(**given)

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from taskstore.transport.retry import Attempt
 
 
-def test_a_paused_queue_gives_no_tasks(store: Store) -> None:
+def test_paused_queue_delivers_no_tasks(store: Store) -> None:
     assert store.pause("mail").paused
     task_id = store.create("mail").id
     assert store.claim("mail") == []
@@ -22,7 +22,7 @@ def test_a_paused_queue_gives_no_tasks(store: Store) -> None:
     assert [task.id for task in store.claim("mail")] == [task_id]
 
 
-def test_the_rules_of_a_queue_change_one_by_one(store: Store) -> None:
+def test_set_queue_keeps_other_settings(store: Store) -> None:
     store.set_queue("mail", running_max=1, keep=timedelta(days=2))
     queue = store.set_queue("mail", starts_max=100, starts_per=60)
     assert queue == store.queue("mail")
@@ -48,13 +48,13 @@ def test_queues_are_listed_with_their_counts(store: Store) -> None:
     assert len(store.queues(limit=2)) == 2
 
 
-def test_groups_take_turns(store: Store) -> None:
+def test_fair_queuing_across_groups(store: Store) -> None:
     for group in ["ada", "ada", "ada", "grace"]:
         store.create("mail", group=group)
     assert [task.group for task in store.claim("mail", tasks_max=3)] == ["ada", "grace", "ada"]
 
 
-def test_a_task_waits_for_its_children_and_learns_how_many_failed(store: Store) -> None:
+def test_task_waits_for_its_children_and_learns_how_many_failed(store: Store) -> None:
     store.create_many("parts", [NewTask(id="report"), *(NewTask(n, parent="report") for n in range(2))])
     store.write(Create("others", NewTask(id="last", parent="report")))
     waiting = store.get("report")
@@ -67,7 +67,7 @@ def test_a_task_waits_for_its_children_and_learns_how_many_failed(store: Store) 
     assert (report.id, report.children, report.children_failed) == ("report", 0, 2)
 
 
-def test_a_queue_is_deleted_with_its_tasks_only_on_request(store: Store) -> None:
+def test_queue_is_deleted_with_its_tasks_only_on_request(store: Store) -> None:
     store.set_queue("mail", running_max=1)
     store.create("mail", id="a")
     with pytest.raises(StoreError, match="1 tasks that are not finished"):

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from taskstore.client.records import Effect
 
 
-def test_a_record_changes_only_from_what_was_read(store: Store) -> None:
+def test_compare_and_swap(store: Store) -> None:
     assert store.record("users/ada") is None
     first = store.put("users/ada", {"name": "Ada"}, revision=0)
     found = store.record("users/ada")
@@ -51,14 +51,14 @@ def test_a_record_changes_only_from_what_was_read(store: Store) -> None:
         store.delete("users/ada", revision=second)
 
 
-def test_a_sum_stays_below_its_maximum(store: Store) -> None:
+def test_counter_respects_its_maximum(store: Store) -> None:
     assert [store.add("sms/ada é", maximum=2, ttl=60) for _ in range(2)] == [1, 2]
     with pytest.raises(ConflictError, match="record sms/ada é would exceed 2"):
         store.add("sms/ada é", maximum=2)
     assert store.add("sms/ada é", -5) == -3
 
 
-def test_a_write_does_everything_or_nothing(store: Store) -> None:
+def test_transaction_is_atomic(store: Store) -> None:
     store.create("mail", id="old")
     [old] = store.claim("mail")
     effects: list[Effect] = [
@@ -78,7 +78,7 @@ def test_a_write_does_everything_or_nothing(store: Store) -> None:
         store.write(Put("order/8", 1), when=[old])
 
 
-def test_changes_are_told_in_order_to_those_who_wait(store: Store) -> None:
+def test_changes_are_long_polled_in_order(store: Store) -> None:
     start = Position("settings/", store.put("settings/a", 1))
     change = threading.Timer(0.3, lambda: store.write(Put("settings/b", 2), Delete("settings/a")))
     change.start()
@@ -91,7 +91,7 @@ def test_changes_are_told_in_order_to_those_who_wait(store: Store) -> None:
     assert store.changes(after) == ([], after)
 
 
-def test_a_watch_shows_the_records_as_they_are(store: Store) -> None:
+def test_watch_shows_the_records_as_they_are(store: Store) -> None:
     store.put("settings/a", 1)
     store.put("other", 1)
     seen = store.watch("settings/")
@@ -102,7 +102,7 @@ def test_a_watch_shows_the_records_as_they_are(store: Store) -> None:
     change.join()
 
 
-def test_a_watch_for_asyncio(member: Member, namespace: str) -> None:
+def test_watch_for_asyncio(member: Member, namespace: str) -> None:
     async def play() -> None:
         async with AsyncStore(member.endpoint, namespace=namespace) as store:
             changes = asyncio.create_task(store.put("settings/a", 1))
@@ -117,7 +117,7 @@ def test_a_watch_for_asyncio(member: Member, namespace: str) -> None:
     asyncio.run(play())
 
 
-def test_a_watch_begins_anew_when_the_store_has_forgotten_what_was_deleted(store: Store) -> None:
+def test_watch_relists_after_compaction(store: Store) -> None:
     store.put("settings/a", 1)
     watch = Watch(store, "settings/")
     watch.after = Position("settings/", 1)  # A position that the store has compacted.
@@ -125,7 +125,7 @@ def test_a_watch_begins_anew_when_the_store_has_forgotten_what_was_deleted(store
     assert watch.after.revision > 1
 
 
-def test_the_value_under_a_lock_can_stay_for_the_next_holder(store: Store) -> None:
+def test_value_under_a_lock_can_stay_for_the_next_holder(store: Store) -> None:
     for last in (None, 1):
         with store.lock("leader", drop=False) as lock:
             found = store.record("leader")
@@ -134,7 +134,7 @@ def test_the_value_under_a_lock_can_stay_for_the_next_holder(store: Store) -> No
             store.put("leader", 1, lease=lock.lease)
 
 
-def test_one_at_a_time_holds_a_lock(store: Store) -> None:
+def test_lock_is_mutually_exclusive(store: Store) -> None:
     inside: list[int] = []
     is_refused = threading.Event()
 
@@ -160,7 +160,7 @@ def test_one_at_a_time_holds_a_lock(store: Store) -> None:
     assert store.record("nightly") is None, "nothing is left of a lock"
 
 
-def test_a_lost_lock_is_noticed_and_fences_its_holder(store: Store) -> None:
+def test_lost_lock_is_noticed_and_fences_its_holder(store: Store) -> None:
     with pytest.raises(LeaseLostError, match="lock leader was lost before its block ended"):  # noqa: PT012
         with store.lock("leader", lease=LEASE) as lock:
             store.put("leader", "me", lease=lock.lease)
@@ -172,7 +172,7 @@ def test_a_lost_lock_is_noticed_and_fences_its_holder(store: Store) -> None:
                 store.put("leader", "me", lease=lock.lease)
 
 
-def test_a_lock_does_not_hide_the_error_of_its_block(store: Store) -> None:
+def test_lock_does_not_hide_the_error_of_its_block(store: Store) -> None:
     with pytest.raises(ValueError, match="no apples"):  # noqa: PT012
         with store.lock("leader") as lock:
             store.release_lease(lock.lease)

@@ -19,7 +19,7 @@ def test_each_tick_creates_a_task(store: Store) -> None:
     store.delete_schedule("often")
 
 
-def test_a_schedule_is_set_as_a_whole_and_shows_what_was_set(store: Store) -> None:
+def test_set_schedule_replaces_the_whole_schedule(store: Store) -> None:
     noon = store.set_schedule(
         "noon", "reports", b"sales", cron="30 12 * * *", time_zone="Europe/Berlin", lease=timedelta(minutes=2)
     )
@@ -37,7 +37,7 @@ def test_a_schedule_is_set_as_a_whole_and_shows_what_was_set(store: Store) -> No
     assert store.schedules() == [hourly]
 
 
-def test_a_paused_schedule_does_not_tick(store: Store) -> None:
+def test_paused_schedule_does_not_tick(store: Store) -> None:
     hourly = store.set_schedule("hourly", "reports", {"of": "Ada"}, every=3600, group="ada")
     paused = store.pause_schedule("hourly")
     assert (paused.paused, paused.next_tick) == (True, None)
@@ -49,7 +49,7 @@ def test_a_paused_schedule_does_not_tick(store: Store) -> None:
     assert store.set_schedule("hourly", "reports", every=3600, paused=True).paused
 
 
-def test_a_schedule_that_cannot_tick_is_refused(store: Store) -> None:
+def test_invalid_schedule_is_rejected(store: Store) -> None:
     with pytest.raises(StoreError, match="cron or every_ms must be given"):
         store.set_schedule("never", "reports")
     with pytest.raises(StoreError, match="time_zone must be a name of the IANA database") as rejected:
@@ -60,7 +60,7 @@ def test_a_schedule_that_cannot_tick_is_refused(store: Store) -> None:
             call("never")
 
 
-def test_a_schedule_runs_at_once_and_the_task_says_who_has_it(store: Store) -> None:
+def test_run_schedule_creates_a_task_that_reports_its_worker(store: Store) -> None:
     store.set_schedule("hourly", "reports", "sales", every=3600, paused=True)
     created = store.run_schedule("hourly")
     assert not created.existed

@@ -88,7 +88,7 @@ def test_messages_are_tasks(member: Member, store: Store, namespace: str) -> Non
     assert (stats["completed"], stats["available"], stats["running"]) == (2, 0, 0)
 
 
-def test_a_queue_that_is_made_again_takes_the_same_message_again(member: Member, namespace: str) -> None:
+def test_recreated_queue_accepts_the_same_message(member: Member, namespace: str) -> None:
     client = client_of(member, namespace)
     for _ in range(2):
         url = client.create_queue(QueueName="a.fifo", Attributes={"FifoQueue": "true"})["QueueUrl"]
@@ -97,7 +97,7 @@ def test_a_queue_that_is_made_again_takes_the_same_message_again(member: Member,
         client.delete_queue(QueueUrl=url)
 
 
-def test_a_queue_keeps_the_rules_that_it_has(member: Member, store: Store, namespace: str) -> None:
+def test_sqs_keeps_existing_queue_settings(member: Member, store: Store, namespace: str) -> None:
     store.set_queue("mail", attempts_max=3)
     client_of(member, namespace).create_queue(QueueName="mail")
     store.create("mail")
@@ -105,7 +105,7 @@ def test_a_queue_keeps_the_rules_that_it_has(member: Member, store: Store, names
     assert task.attempts_max == 3
 
 
-def test_a_message_that_fails_too_often_goes_to_another_queue(member: Member, namespace: str) -> None:
+def test_failing_message_moves_to_the_dead_letter_queue(member: Member, namespace: str) -> None:
     client = client_of(member, namespace)
     dead = client.create_queue(QueueName="dead")["QueueUrl"]
     names = {"QueueUrl": dead, "AttributeNames": ["QueueArn"]}
@@ -142,7 +142,7 @@ def rbac_member(tmp_path: Path) -> Iterator[Member]:
     member.kill()
 
 
-def test_a_signature_shows_who_calls(rbac_member: Member) -> None:
+def test_signature_authenticates_the_caller(rbac_member: Member) -> None:
     client = client_of(rbac_member, pair=("laravel", "secret" * 8))
     url = client.create_queue(QueueName="mail")["QueueUrl"]
     client.send_message(QueueUrl=url, MessageBody="ä  b")
@@ -156,7 +156,7 @@ def test_a_signature_shows_who_calls(rbac_member: Member) -> None:
 
 
 @pytest.mark.parametrize("minutes", [-20, -10, 10, 20])
-def test_a_signature_counts_for_15_minutes(
+def test_signature_is_valid_for_15_minutes(
     rbac_member: Member, monkeypatch: pytest.MonkeyPatch, minutes: int
 ) -> None:
     signed = datetime.now(timezone.utc) + timedelta(minutes=minutes)
@@ -166,7 +166,7 @@ def test_a_signature_counts_for_15_minutes(
         client.list_queues()
 
 
-def test_the_suite_of_moto(tmp_path: Path, own_member: Member) -> None:
+def test_moto_suite(tmp_path: Path, own_member: Member) -> None:
     folder = suites.source("moto", tmp_path)
     (folder / "tests/test_sqs/conftest.py").write_text(MOTO)
     variables = {
@@ -179,7 +179,7 @@ def test_the_suite_of_moto(tmp_path: Path, own_member: Member) -> None:
     suites.run(folder, variables, "-k", suites.but(MOTO_LEFT_OUT), *files)
 
 
-def test_the_suite_of_kombu_for_sqs(tmp_path: Path, own_member: Member) -> None:
+def test_kombu_sqs_suite(tmp_path: Path, own_member: Member) -> None:
     folder = suites.source("kombu", tmp_path)
     variables = {**VARIABLES, "SQS_HOST": "127.0.0.1", "SQS_PORT": str(own_member.port)}
     words = ("-k", suites.but(KOMBU_LEFT_OUT), "t/integration/test_sqs.py")

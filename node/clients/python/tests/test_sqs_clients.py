@@ -54,7 +54,7 @@ SETTINGS_OF_CELERY = re.compile(
 
 
 @pytest.mark.parametrize("language", PROGRAMS)
-def test_a_program_sends_receives_and_deletes(
+def test_sdk_sends_receives_and_deletes(
     language: str, tmp_path: Path, member: Member, store: Store, namespace: str
 ) -> None:
     commands = [shlex.split(command) for command in PROGRAMS[language]]
@@ -74,7 +74,7 @@ def test_a_program_sends_receives_and_deletes(
     assert (stats["completed"], stats["available"], stats["running"]) == (1, 0, 0)
 
 
-def test_an_app_of_celery_runs_with_the_settings_of_the_page(tmp_path: Path, own_member: Member) -> None:
+def test_celery_runs_with_the_documented_sqs_settings(tmp_path: Path, own_member: Member) -> None:
     found = SETTINGS_OF_CELERY.search(PAGE.read_text())
     assert found
     settings = {
@@ -97,7 +97,7 @@ def test_an_app_of_celery_runs_with_the_settings_of_the_page(tmp_path: Path, own
             assert store.stats("celery")["running"] == 0
 
 
-def test_no_message_is_lost_with_the_leader(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_message_is_lost_in_a_failover(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with closing(Cluster(tmp_path)) as cluster:
         hosts = deque(cluster.hosts)
         find = socket.getaddrinfo

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
         {os.fsdecode(b"caf\xe9.txt"): os.fsdecode(b"\xff")},
     ],
 )
-def test_what_goes_in_comes_out(store: Store, payload: Any) -> None:
+def test_payloads_round_trip(store: Store, payload: Any) -> None:
     created = store.create("mail", payload)
     [task] = store.claim("mail")
     assert (task.id, task.payload, task.state, task.attempts) == (created.id, payload, "RUNNING", 1)
@@ -102,7 +102,7 @@ def test_errors_have_the_reason_of_the_store(store: Store) -> None:
         store.complete(task)
 
 
-def test_a_batch_of_any_size_is_one_call(store: Store) -> None:
+def test_batch_of_any_size_is_one_call(store: Store) -> None:
     made = store.create_many("mail", range(2_500))
     assert len({one.id for one in made}) == 2_500
     tasks = store.claim("mail", tasks_max=1_000)
@@ -115,7 +115,7 @@ def test_a_batch_of_any_size_is_one_call(store: Store) -> None:
     assert len(large) == 7
 
 
-def test_a_refused_item_of_a_batch_names_itself_and_stops_no_other(store: Store) -> None:
+def test_rejected_batch_item_does_not_affect_others(store: Store) -> None:
     store.create("mail", 1, id="taken")
     with pytest.raises(BatchError, match=r"1 of 3 items were rejected; first error: DUPLICATE") as rejected:
         store.create_many("mail", [1, NewTask(2, id="taken"), NewTask(3, id="last")])
@@ -129,7 +129,7 @@ def test_a_refused_item_of_a_batch_names_itself_and_stops_no_other(store: Store)
         store.result("last")
 
 
-def test_a_task_tells_how_its_last_attempts_have_failed(store: Store) -> None:
+def test_task_reports_its_error_history(store: Store) -> None:
     task_id = store.create("mail").id
     for error in ("no apples", "no pears"):
         [task] = store.claim("mail")
@@ -139,13 +139,13 @@ def test_a_task_tells_how_its_last_attempts_have_failed(store: Store) -> None:
     assert first.time <= last.time
 
 
-def test_a_result_is_waited_for(store: Store) -> None:
+def test_result_is_waited_for(store: Store) -> None:
     task_id = store.create("mail").id
     with pytest.raises(TimeoutError, match=r"is AVAILABLE after 0\.2 s"):
         store.result(task_id, timeout=0.2)
 
 
-def test_a_claim_sent_again_gets_the_same_tasks(store: Store) -> None:
+def test_claim_is_idempotent(store: Store) -> None:
     store.create_many("mail", "abc")
     first = store.claim("mail", tasks_max=2, claim_id="c")
     again = store.claim("mail", tasks_max=2, claim_id="c")
@@ -155,7 +155,7 @@ def test_a_claim_sent_again_gets_the_same_tasks(store: Store) -> None:
     assert store.stats("mail")["available"] == 3
 
 
-def test_the_same_calls_are_there_for_asyncio(member: Member, namespace: str) -> None:
+def test_async_store_has_the_same_operations(member: Member, namespace: str) -> None:
     store = AsyncStore(member.endpoint, namespace=namespace)
 
     async def play() -> list[Any]:

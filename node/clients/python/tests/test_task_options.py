@@ -35,7 +35,7 @@ def test_tasks_are_found_and_cancelled_by_their_labels(store: Store) -> None:
     assert store.get("i-1").state == "AVAILABLE"
 
 
-def test_an_attempt_that_takes_too_long_is_cancelled_and_has_failed(store: Store) -> None:
+def test_timeout_cancels_and_fails_the_attempt(store: Store) -> None:
     worker = Worker(store, wait=1)
 
     @worker.handler("slow")
@@ -52,7 +52,7 @@ def test_an_attempt_that_takes_too_long_is_cancelled_and_has_failed(store: Store
     assert (failed.attempts, failed.error) == (1, "the attempt took too long")
 
 
-def test_a_thread_that_hangs_loses_its_place_after_the_longest_run(store: Store) -> None:
+def test_hung_thread_loses_its_slot_after_the_timeout(store: Store) -> None:
     worker = Worker(store, concurrency=1, grace=0)
     hangs, is_over = threading.Event(), threading.Event()
 
@@ -74,7 +74,7 @@ def test_a_thread_that_hangs_loses_its_place_after_the_longest_run(store: Store)
             is_over.set()
 
 
-def test_only_so_many_threads_are_abandoned(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_abandoned_threads_are_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(executors, "ABANDONED_MAX", 1)
     pool = executors.ThreadPool(1)
     threads: list[threading.Thread] = []
@@ -96,7 +96,7 @@ def test_only_so_many_threads_are_abandoned(monkeypatch: pytest.MonkeyPatch) -> 
     pool.close()
 
 
-def test_a_task_shows_its_limits_of_time(store: Store) -> None:
+def test_task_reports_its_timeout_and_expiration(store: Store) -> None:
     tomorrow = datetime.now(timezone.utc).replace(microsecond=0) + timedelta(days=1)
     task = store.get(store.create("codes", run_max=1.5, start_by=tomorrow).id)
     assert (task.run_max, task.start_by) == (1.5, tomorrow)
@@ -104,14 +104,14 @@ def test_a_task_shows_its_limits_of_time(store: Store) -> None:
     assert (task.run_max, task.start_by) == (0, None)
 
 
-def test_a_task_that_nobody_starts_in_time_is_discarded(store: Store) -> None:
+def test_expired_task_is_discarded(store: Store) -> None:
     created = store.create("codes", start_by=0.05)
     time.sleep(0.1)
     assert store.claim("codes") == []
     assert store.get(created.id).state == "DISCARDED"
 
 
-def test_the_next_attempt_knows_how_far_the_last_one_was(store: Store) -> None:
+def test_next_attempt_resumes_from_the_checkpoint(store: Store) -> None:
     worker = Worker(store, wait=1)
     seen: list[str] = []
 
@@ -139,7 +139,7 @@ def spans() -> InMemorySpanExporter:
     return exporter
 
 
-def test_a_trace_goes_on_in_the_worker(store: Store, spans: InMemorySpanExporter) -> None:
+def test_trace_propagates_to_the_worker(store: Store, spans: InMemorySpanExporter) -> None:
     worker = Worker(store, wait=1)
 
     @worker.handler("mail")
@@ -160,7 +160,7 @@ def test_a_trace_goes_on_in_the_worker(store: Store, spans: InMemorySpanExporter
     ("status", "reason", "detail"),
     [(501, "FEATURE_NOT_ACTIVE", "needs feature level 5"), (400, "INVALID_FIELD", "traceparent unknown")],
 )
-def test_a_store_without_traces_gets_the_tasks_all_the_same(
+def test_create_falls_back_when_the_store_lacks_tracing(
     member: Member, namespace: str, status: int, reason: str, detail: str
 ) -> None:
     class Earlier(Store):

@@ -53,7 +53,7 @@ def running_worker(worker: Worker) -> Iterator[None]:
         raise raised[0]
 
 
-def test_functions_and_coroutines_do_the_tasks_of_their_queues(store: Store) -> None:
+def test_functions_and_coroutines_handle_their_queues(store: Store) -> None:
     worker = Worker(store, name="tester")
 
     @worker.handler("sums")
@@ -72,7 +72,7 @@ def test_functions_and_coroutines_do_the_tasks_of_their_queues(store: Store) -> 
         assert store.result(echoed.id) == b"hello"
 
 
-def test_a_handler_chooses_what_becomes_of_a_failed_task(store: Store) -> None:
+def test_handler_controls_retry_and_dead_lettering(store: Store) -> None:
     worker = Worker(store)
     seen: list[int] = []
 
@@ -109,7 +109,7 @@ def test_a_handler_chooses_what_becomes_of_a_failed_task(store: Store) -> None:
             store.result(store.create("mail", "large", attempts_max=1).id)
 
 
-def test_a_long_task_keeps_its_lease_even_if_its_coroutine_blocks_the_loop(store: Store) -> None:
+def test_long_task_keeps_its_lease_even_if_its_coroutine_blocks_the_loop(store: Store) -> None:
     worker = Worker(store)
 
     @worker.handler("blocking")
@@ -153,7 +153,7 @@ def test_one_request_extends_the_leases_of_many_tasks(store: Store, monkeypatch:
 
 
 @pytest.mark.parametrize("kind", ["thread", "coroutine"])
-def test_a_handler_whose_lease_is_lost_is_cancelled(store: Store, kind: str) -> None:
+def test_handler_whose_lease_is_lost_is_cancelled(store: Store, kind: str) -> None:
     worker = Worker(store, concurrency=1)
     started = threading.Event()
     ended: list[str] = []
@@ -188,7 +188,7 @@ def test_a_handler_whose_lease_is_lost_is_cancelled(store: Store, kind: str) -> 
         assert store.result(store.create(kind, "next").id) == "done"
 
 
-def test_a_stop_lets_tasks_finish_and_releases_those_that_take_too_long(store: Store) -> None:
+def test_shutdown_releases_tasks_after_the_grace_period(store: Store) -> None:
     worker = Worker(store, grace=LEASE / 2)
     started = threading.Barrier(3, timeout=TIMEOUT)
     may_end = {"quick": threading.Event(), "slow": threading.Event()}
@@ -210,7 +210,7 @@ def test_a_stop_lets_tasks_finish_and_releases_those_that_take_too_long(store: S
     assert (left.state, left.attempts, left.abandonments) == ("AVAILABLE", 0, 0)
 
 
-def test_a_worker_without_work_stops_at_once_and_leaves_no_claim(store: Store) -> None:
+def test_idle_worker_stops_immediately_and_leaves_no_claim(store: Store) -> None:
     worker = Worker(store, wait=60)
     worker.handler("mail")(lambda _: None)
     with running_worker(worker):
@@ -221,7 +221,7 @@ def test_a_worker_without_work_stops_at_once_and_leaves_no_claim(store: Store) -
     until(lambda: store.create("mail") and store.claim("mail"))
 
 
-def test_a_worker_that_can_never_work_says_why(store: Store) -> None:
+def test_misconfigured_worker_raises(store: Store) -> None:
     worker = Worker(store)
     with pytest.raises(ValueError, match="has no handler"):
         worker.run()
@@ -230,7 +230,7 @@ def test_a_worker_that_can_never_work_says_why(store: Store) -> None:
         worker.run()
 
 
-def test_a_worker_within_a_program_on_asyncio_ends_with_it(store: Store) -> None:
+def test_embedded_worker_stops_with_its_asyncio_task(store: Store) -> None:
     worker = Worker(store)
 
     @worker.handler("mail")
@@ -255,7 +255,7 @@ def test_a_worker_within_a_program_on_asyncio_ends_with_it(store: Store) -> None
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 @pytest.mark.parametrize("processes", ["False", "True"])
-def test_a_signal_ends_a_worker_cleanly(
+def test_signal_ends_a_worker_cleanly(
     store: Store, program: Callable[[str], WorkerProcess], processes: str, number: signal.Signals
 ) -> None:
     worker = program(f"""{HEAD}
@@ -275,7 +275,7 @@ def work(task: Task) -> str:
     assert store.get(task_id).result == "done"
 
 
-def test_a_worker_outlives_a_restart_of_the_store(own_member: Member) -> None:
+def test_worker_outlives_a_restart_of_the_store(own_member: Member) -> None:
     store = Store(own_member.endpoint)
     worker = Worker(store, concurrency=4)
     is_back = threading.Event()
