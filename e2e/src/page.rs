@@ -1,4 +1,4 @@
-//! Tests the page of a store in a real browser. The tests are `e2e/page/page.test.js`.
+//! Tests the page of a store in a real browser. The tests are `e2e/ui/ui.test.js`.
 
 use crate::process::{find, program};
 use crate::programs::{self, NODE, harness};
@@ -10,7 +10,7 @@ pub async fn check() -> Result<()> {
     let libraries = binaries::browser_libraries().await?;
     let store = programs::compile(&[NODE]).await?.join(NODE);
     let mut test = program("node", ["--test"]);
-    test.arg(harness().join("page/page.test.js"))
+    test.arg(harness().join("ui/ui.test.js"))
         .env("NODE_PATH", libraries)
         .env("TASKSTORE", store)
         .env("CHROMIUM", find("chromium").context("chromium is missing")?);
