@@ -141,7 +141,7 @@ def test_tasks_survive_an_outage_longer_than_the_deadline(
         until(lambda: shop.count("through"))
         own_member.kill()
         log = tmp_path / "0.log"
-        until(lambda: log.read_text().count("could not be extended") > 1, "the end of several deadlines")
+        until(lambda: log.read_text().count("failed to renew leases") > 1, "the end of several deadlines")
         assert own_member.start()
         shop.open("gate")
         assert shop.send("add", 3, 4).get(timeout=TIMEOUT) == 7

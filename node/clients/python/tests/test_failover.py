@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 
-class LosesAnswers:
+class ResponseDropper:
     """A proxy that forwards requests, but drops the responses of the first connections."""
 
     def __init__(self, member: Member, lost: int) -> None:
@@ -68,21 +68,21 @@ def _copy(source: socket.socket, target: socket.socket) -> None:
 
 
 @pytest.fixture
-def lossy(member: Member) -> Iterator[LosesAnswers]:
-    lossy = LosesAnswers(member, lost=1)
+def lossy(member: Member) -> Iterator[ResponseDropper]:
+    lossy = ResponseDropper(member, lost=1)
     yield lossy
     lossy.close()
 
 
-def nowhere() -> str:
+def closed_endpoint() -> str:
     """Return an address that refuses connections."""
     return f"127.0.0.1:{free_ports(1)[0]}"
 
 
 def test_retry_after_a_lost_response_is_idempotent(
-    member: Member, lossy: LosesAnswers, namespace: str
+    member: Member, lossy: ResponseDropper, namespace: str
 ) -> None:
-    with Store([lossy.endpoint, nowhere(), member.endpoint], namespace=namespace) as store:
+    with Store([lossy.endpoint, closed_endpoint(), member.endpoint], namespace=namespace) as store:
         assert store.create("mail", 1).existed is True, "the first attempt had created it"
         assert store.stats("mail")["created_total"] == 1
     assert lossy.lost == 0
@@ -102,9 +102,9 @@ def test_error_distinguishes_unavailable_from_unknown_outcome(
     monkeypatch: pytest.MonkeyPatch,
     lost: int,
 ) -> None:
-    monkeypatch.setattr(retry, "SILENT_SECONDS", 0.1)
-    silent = LosesAnswers(member, lost)
-    endpoints = silent.endpoint if lost else [nowhere(), nowhere()]
+    monkeypatch.setattr(retry, "WARN_AFTER_SECONDS", 0.1)
+    silent = ResponseDropper(member, lost)
+    endpoints = silent.endpoint if lost else [closed_endpoint(), closed_endpoint()]
     with Store(endpoints, namespace=namespace, deadline=LEASE) as store:
         with pytest.raises(OutcomeUnknownError if lost else UnavailableError) as error:
             store.create("mail")
