@@ -78,7 +78,10 @@ def test_live_migration_from_redis(tmp_path: Path, store: Store) -> None:
 
 
 def test_live_migration_from_sqlite(tmp_path: Path, store: Store) -> None:
-    database = sqlite3.connect(tmp_path / "app.db", check_same_thread=False, isolation_level=None)
+    # From Python 3.12 on, threads that share a connection race for its cached statements.
+    database = sqlite3.connect(
+        tmp_path / "app.db", check_same_thread=False, isolation_level=None, cached_statements=0
+    )
     database.execute("CREATE TABLE aliases (name TEXT PRIMARY KEY, position INTEGER, expires_at REAL)")
 
     def write(row_id: str, number: int | None) -> None:
