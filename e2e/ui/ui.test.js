@@ -1,93 +1,63 @@
-// Uses the page of a store as people do, in a real browser. `cargo verify page` runs this with TASKSTORE, the program,
-// CHROMIUM, the browser, and NODE_PATH, the folder with playwright-core and axe-core. With SCREENSHOTS, a folder, the
-// pictures that the last test takes are kept there.
+// Tests the web UI in a real browser: `cargo verify ui`. If SCREENSHOTS names a directory, the last test saves a
+// screenshot of every view there.
 
 const assert = require("node:assert/strict");
-const { spawn } = require("node:child_process");
-const { once } = require("node:events");
 const fs = require("node:fs/promises");
 const os = require("node:os");
 const path = require("node:path");
 const { after, before, beforeEach, test } = require("node:test");
-const { setTimeout: pause } = require("node:timers/promises");
 const axe = require("axe-core");
-const { chromium } = require("playwright-core");
+const { ADDRESS, STORE, launchBrowser, post, put, startStore } = require("./support.js");
 
-const byte = () => 1 + Math.floor(Math.random() * 250);
-// An address of this machine alone, so that other stores keep their ports.
-const ADDRESS = `127.${byte()}.${byte()}.${byte()}`;
-const STORE = `http://${ADDRESS}:7400`;
-const MARKUP = `<img src=x onerror="document.title='broken in'"><script>document.title='broken in'</script>`;
+const MARKUP = `<img src=x onerror="document.title='injected'"><script>document.title='injected'</script>`;
+// Worker names are limited to 64 bytes.
+const SHORT_MARKUP = `<img src=x onerror="document.title='injected'">`;
 const PHONE = { width: 360, height: 740 };
 const DESKTOP = { width: 1280, height: 900 };
+const HOUR_MS = 3_600_000;
 
-let folder, store, browser, context, page;
-const outside = [];
-const complaints = [];
+let directory, stopStore, browser, context, page;
+const externalRequests = [];
+const consoleErrors = [];
 
-async function startStore() {
-  store = spawn(process.env.TASKSTORE, ["dev", "--listen-ip", ADDRESS, "--data-dir", path.join(folder, "data")], {
-    stdio: "ignore",
-  });
-  while (!(await fetch(`http://${ADDRESS}:7403/ready`).catch(() => ({}))).ok) {
-    assert.equal(store.exitCode, null, "the store has ended");
-    await pause(20);
-  }
-}
-
-async function stopStore() {
-  store.kill();
-  await once(store, "exit");
-}
-
-async function post(place, body) {
-  const answer = await fetch(`${STORE}/v1/namespaces/${place}`, { method: "POST", body: JSON.stringify(body) });
-  assert.ok(answer.ok, await answer.clone().text());
-  return answer.json();
-}
+const base64 = (content) => Buffer.from(content).toString("base64");
+const createTasks = (queue, count, task = () => ({})) =>
+  post(`${queue}/tasks:batch`, { tasks: Array.from({ length: count }, (_, index) => task(index)) });
 
 // Claims one task and settles it.
 async function settle(queue, verb, body) {
-  const { tasks } = await post(`${queue}/tasks:claim`, {});
+  const { tasks } = await post(`${queue}/tasks:claim`);
   const namespace = queue.split("/")[0];
   const { lease_token, task } = tasks[0];
   await post(`${namespace}/tasks/${encodeURIComponent(task.id)}:${verb}`, { lease_token, ...body });
 }
 
-async function fill() {
+async function seed() {
   const mail = "shop/queues/mail";
-  const created = Array.from({ length: 130 }, (_, n) => ({ id: `mail-${String(n).padStart(3, "0")}`, kind: "welcome" }));
-  await post(`${mail}/tasks:batch`, { tasks: created });
-  await settle(mail, "complete", { result: Buffer.from("sent").toString("base64") });
+  await put(mail, { max_length: 150, running_max: 8, starts_max: 600, starts_per_ms: 90_000, retry_ms_first: 500 });
+  await createTasks(mail, 130, (index) => ({ id: `mail-${String(index).padStart(3, "0")}`, kind: "welcome" }));
+  await settle(mail, "complete", { result: base64("sent") });
   await settle(mail, "fail", { error: "The mailbox is full.", discard: true });
-  await post(`${mail}/tasks:claim`, { tasks_max: 3, lease_ms: 600_000 });
-  const order = { total: 12.5, note: MARKUP, big: "BIG" };
-  const payload = JSON.stringify(order).replace('"BIG"', "12345678901234567890");
-  const bad = { id: "bad", kind: MARKUP, content_type: "application/json", payload: Buffer.from(payload).toString("base64") };
-  await post("shop/queues/orders/tasks", bad);
+  await post(`${mail}/tasks:claim`, { tasks_max: 2, lease_ms: HOUR_MS, worker: "mailer-1" });
+  await post(`${mail}/tasks:claim`, { lease_ms: HOUR_MS, worker: SHORT_MARKUP });
+  const payload = JSON.stringify({ total: 12.5, note: MARKUP, big: "BIG" }).replace('"BIG"', "12345678901234567890");
+  await post("shop/queues/orders/tasks", { id: "bad", kind: MARKUP, content_type: "application/json", payload: base64(payload) });
   await settle("shop/queues/orders", "fail", { error: `first ${MARKUP}`, retry_after_ms: 0 });
-  await settle("shop/queues/orders", "fail", { error: MARKUP, retry_after_ms: 3_600_000 });
-  await post("bank/queues/transfers/tasks", { id: "later", not_before_ms: Date.now() + 86_400_000 });
-  await post("bank/queues/transfers/tasks", { id: "binary", payload: Buffer.from([0, 255, 254]).toString("base64") });
+  await settle("shop/queues/orders", "fail", { error: MARKUP, retry_after_ms: HOUR_MS });
+  await post("bank/queues/transfers/tasks", { id: "later", not_before_ms: Date.now() + 24 * HOUR_MS });
+  await post("bank/queues/transfers/tasks", { id: "binary", payload: base64([0, 255, 254]) });
+  await put("shop/schedules/yearly", { queue: "reports", cron: "30 2 29 2 *", time_zone: "Europe/Berlin", task: {} });
+  await put("shop/schedules/sync", { queue: "orders", every_ms: 1.5 * HOUR_MS, paused: true, task: { kind: MARKUP } });
+  await put("shop/records/settings/theme", { dark: true, note: MARKUP });
+  await put(`shop/records/${encodeURIComponent(`odd/${MARKUP}`)}`, Buffer.from([0, 255, 254]));
+  await post("shop/records/locks/nightly:acquire", { holder: MARKUP, lease_ms: HOUR_MS });
 }
 
 before(async () => {
-  folder = await fs.mkdtemp(path.join(os.tmpdir(), "taskstore-page-"));
-  await startStore();
-  await fill();
-  browser = await chromium.launch({
-    executablePath: process.env.CHROMIUM,
-    // Chromium does not start as root with its sandbox.
-    chromiumSandbox: process.getuid() !== 0,
-    args: [
-      "--disable-background-networking",
-      "--disable-component-update",
-      "--disable-quic",
-      "--disable-sync",
-      "--no-first-run",
-      `--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE ${ADDRESS}`,
-    ],
-  });
+  directory = await fs.mkdtemp(path.join(os.tmpdir(), "taskstore-ui-"));
+  stopStore = await startStore(path.join(directory, "data"));
+  await seed();
+  browser = await launchBrowser();
 });
 
 beforeEach(async () => {
@@ -96,236 +66,404 @@ beforeEach(async () => {
   page = await context.newPage();
   page.on("request", (request) => {
     const { protocol, hostname } = new URL(request.url());
-    if (!["data:", "blob:"].includes(protocol) && hostname !== ADDRESS) outside.push(request.url());
+    if (!["data:", "blob:"].includes(protocol) && hostname !== ADDRESS) externalRequests.push(request.url());
   });
-  // A refusal of the store is also a message of the console; the tests below expect some.
+  // The console also logs each error response, and some tests expect those.
   page.on("console", (message) => {
-    if (message.type() === "error" && !message.text().startsWith("Failed to load resource")) complaints.push(message.text());
+    if (message.type() === "error" && !message.text().startsWith("Failed to load resource")) consoleErrors.push(message.text());
   });
-  page.on("pageerror", (error) => complaints.push(String(error)));
+  page.on("pageerror", (error) => consoleErrors.push(String(error)));
 });
 
 after(async () => {
   await browser?.close();
-  if (store?.exitCode === null) await stopStore();
-  await fs.rm(folder, { recursive: true, force: true });
-  assert.deepEqual(outside, [], "the page asked another host");
-  assert.deepEqual(complaints, [], "the browser complained");
+  await stopStore?.();
+  await fs.rm(directory, { recursive: true, force: true });
+  assert.deepEqual(externalRequests, [], "the web UI contacted another host");
+  assert.deepEqual(consoleErrors, [], "the browser logged errors");
 });
 
+const open = (hash = "") => page.goto(`${STORE}/ui/${hash}`);
+const visible = (locator) => locator.waitFor();
 const heading = (name) => page.getByRole("heading", { level: 1, name, exact: true });
 const row = (name) => page.getByRole("row", { name });
-const shown = (locator) => locator.waitFor();
+const link = (name) => page.getByRole("link", { name, exact: true });
+const button = (name) => page.getByRole("button", { name, exact: true });
+const errorBanner = (hasText) => page.getByRole("alert").filter({ hasText });
+const detail = (term) => page.locator(`dt:text-is("${term}") + dd`);
 
-test("from the queues to a task and back by keyboard", async () => {
+// Returns the cell of an overview row in the column with this header.
+async function queueCell(queue, column) {
+  await visible(row(queue));
+  const headers = await page.locator("#queues thead th").allTextContents();
+  assert.ok(headers.includes(column), `there is no column ${column}`);
+  return row(queue).locator("th, td").nth(headers.indexOf(column));
+}
+
+const queueValue = async (queue, column) => (await queueCell(queue, column)).textContent();
+
+async function assertNoInjection() {
+  assert.equal(await page.locator("main img, main script").count(), 0);
+  assert.notEqual(await page.title(), "injected");
+}
+
+test("the keyboard leads from the overview to a task and back", async () => {
   await page.goto(STORE);
   assert.equal(new URL(page.url()).pathname, "/ui/");
-  await shown(row("shop/mail 125"));
-  await shown(row("bank/transfers 1"));
-  await page.getByRole("link", { name: "shop/mail" }).focus();
-  await page.keyboard.press("Enter");
-  await shown(heading("shop/mail"));
-  assert.equal(await page.evaluate(() => document.activeElement.id), "queue-title");
-  await page.getByRole("link", { name: "Discarded 1" }).focus();
-  await page.keyboard.press("Enter");
-  // The list of all tasks has this row, too.
-  await page.waitForFunction(() => document.querySelectorAll("#task-list tbody tr").length === 1);
-  await shown(row("mail-001 Discarded"));
-  await page.getByRole("link", { name: "mail-001" }).press("Enter");
-  await shown(heading("mail-001"));
-  await shown(page.getByLabel("Last error").filter({ hasText: "The mailbox is full." }));
-  await shown(page.getByText("Discarded: it has failed"));
+  assert.equal(await queueValue("shop/mail", "Available"), "125");
+  await visible(row("bank/transfers 1"));
+  await link("shop/mail").press("Enter");
+  await visible(heading("shop/mail"));
+  assert.equal(await page.evaluate(() => document.activeElement.id), "title");
+  await link("Dead-lettered 1").press("Enter");
+  // The unfiltered list has this row too.
+  await page.waitForFunction(() => document.querySelectorAll("#tasks tbody tr").length === 1);
+  await visible(row("mail-001 Dead-lettered"));
+  await link("mail-001").press("Enter");
+  await visible(heading("mail-001"));
+  await visible(page.getByLabel("Last error").filter({ hasText: "The mailbox is full." }));
+  await visible(page.getByText("In the dead-letter state"));
   await page.goBack();
-  await shown(row("mail-001 Discarded"));
+  await visible(row("mail-001 Dead-lettered"));
 });
 
-test("a long queue is shown in steps", async () => {
-  await page.goto(`${STORE}/ui/#/queues/shop/mail`);
-  const rows = page.locator("#task-list tbody tr");
-  await shown(rows.nth(49));
-  await page.getByRole("button", { name: "Show more tasks" }).click();
-  await shown(rows.nth(99));
-  await page.getByRole("button", { name: "Show more tasks" }).click();
-  await shown(rows.nth(129));
-  await page.getByRole("button", { name: "Show more tasks" }).waitFor({ state: "hidden" });
+test("the overview shows dead-lettered and retrying tasks, also on a phone", async () => {
+  await page.setViewportSize(PHONE);
+  await open();
+  await visible(row("shop/mail"));
+  assert.equal(await detail("Dead-lettered").textContent(), "1");
+  assert.equal(await detail("Retrying").textContent(), "1");
+  assert.equal(await queueValue("shop/mail", "Retrying"), "0");
+  await visible((await queueCell("shop/orders", "Retrying")).getByRole("link", { name: "1" }));
+  await (await queueCell("shop/mail", "Dead-lettered")).getByRole("link", { name: "1" }).click();
+  await visible(row("mail-001 Dead-lettered"));
 });
 
-test("numbers follow the store", async () => {
-  await page.goto(`${STORE}/ui/`);
-  await page.getByLabel("Name begins with").fill("shop/g");
-  await shown(page.getByText("No queue begins with shop/g."));
-  await post("shop/queues/growing/tasks:batch", { tasks: [{}, {}] });
-  await shown(row("shop/growing 2"));
-  await post("shop/queues/growing/tasks", {});
-  await shown(row("shop/growing 3"));
-  assert.equal(await page.locator("#queue-list tbody tr").count(), 1);
-  await shown(page.getByRole("img", { name: "Available tasks: 2 to 3, now 3" }));
+test("a burst into a new queue counts toward its rate", async () => {
+  await createTasks("rates/queues/before-open", 40);
+  await open();
+  assert.equal(await queueValue("rates/before-open", "Created/min"), "40");
+  await createTasks("rates/queues/while-open", 30);
+  assert.equal(await queueValue("rates/while-open", "Created/min"), "30");
+  await open("#/queues/rates/before-open");
+  await visible(page.getByRole("img", { name: "Created: 0 to 40, now 40" }));
 });
 
-test("what users wrote stays text", async () => {
-  await page.goto(`${STORE}/ui/#/queues/shop/orders`);
-  await shown(page.getByRole("cell", { name: MARKUP }).first());
-  await page.goto(`${STORE}/ui/#/tasks/shop/bad`);
-  await shown(page.getByRole("heading", { name: "Payload" }));
+test("rates and charts follow the store's history", async () => {
+  const sample = (ago_ms, created_total, available = 0) => ({ ago_ms, created_total, available, completed_total: 0, failed_total: 0 });
+  const queue = (name, ...recent) => {
+    const { ago_ms, ...stats } = recent.pop();
+    return { namespace: "history", queue: name, recent, stats: { ...stats, oldest_available_ms: 0 } };
+  };
+  const queues = [
+    queue("steady", sample(200_000, 1_000, 900), sample(0, 1_400, 100)),
+    queue("recreated", sample(200_000, 500), sample(30_000, 500), sample(0, 7)),
+    queue("short", sample(15_000, 500), sample(0, 510)),
+    queue("unknown", sample(0, 500)),
+  ];
+  // Ten minutes of real history would take ten minutes, and a fixed clock makes every poll see the same one.
+  await page.clock.setFixedTime(Date.now());
+  await page.route("**/v1/queues?*", (route) => route.fulfill({ json: { queues, next_page_token: "" } }));
+  await open();
+  const rates = [];
+  for (const { queue } of queues) rates.push(await queueValue(`history/${queue}`, "Created/min"));
+  assert.deepEqual(rates, ["120", "7", "40", "–"]);
+  const backlog = page.getByRole("figure").filter({ hasText: "Backlog" });
+  const labels = await backlog.locator("text").allTextContents();
+  assert.deepEqual(labels, ["0", "500", "1K", "4 min ago", "2 min ago", "now"]);
+  await visible(backlog.getByText("Available 100"));
+  await backlog.getByRole("img").hover();
+  await visible(backlog.getByText("Available 580"));
+  await heading("Queues").hover();
+  await visible(backlog.getByText("Available 100"));
+});
+
+test("a long task list loads page by page", async () => {
+  await open("#/queues/shop/mail");
+  const rows = page.locator("#tasks tbody tr");
+  await visible(rows.nth(49));
+  await button("Show more tasks").click();
+  await visible(rows.nth(99));
+  await button("Show more tasks").click();
+  await visible(rows.nth(129));
+  await button("Show more tasks").waitFor({ state: "hidden" });
+});
+
+test("counts refresh without disturbing the filter", async () => {
+  await open();
+  await page.getByLabel("Filter").fill("shop/g");
+  await visible(page.getByText("No queue starts with shop/g."));
+  await createTasks("shop/queues/growing", 2);
+  await visible(row("shop/growing 2"));
+  await createTasks("shop/queues/growing", 1);
+  await visible(row("shop/growing 3"));
+  assert.equal(await page.locator("#queues tbody tr").count(), 1);
+  await visible(row("shop/growing").getByRole("img", { name: "Available: 0 to 3, now 3" }));
+  assert.equal(await page.evaluate(() => document.activeElement.value), "shop/g");
+});
+
+test("a queue shows its settings and how much of its limits it uses", async () => {
+  await open("#/queues/shop/mail");
+  const expected = {
+    "Max length": "128 of 150 (85%)",
+    "Max bytes": "Unlimited",
+    "Concurrency limit": "8",
+    "Rate limit": "600 per 1 min 30 s",
+    "Initial backoff": "500 ms",
+    "Max attempts": "Default (40)",
+    "FIFO groups": "Off",
+  };
+  for (const [term, value] of Object.entries(expected)) assert.equal(await detail(term).textContent(), value, term);
+  await put("shop/queues/uploads", { max_bytes: 2_048 });
+  await createTasks("shop/queues/uploads", 2, () => ({ payload: base64("x".repeat(1_024)) }));
+  await link("Queues").first().click();
+  await visible(row("shop/mail 85% full"));
+  await visible(row("shop/uploads Full"));
+  await link("shop/uploads").click();
+  assert.equal(await detail("Max bytes").textContent(), "2 KiB of 2 KiB (100%)");
+});
+
+test("workers are listed with their running tasks", async () => {
+  await open();
+  await link("Workers").click();
+  await visible(row("mailer-1 shop/mail 2"));
+  await visible(row(`${SHORT_MARKUP} shop/mail 1`));
+  await assertNoInjection();
+  await createTasks("media/queues/videos", 1, () => ({ id: "clip" }));
+  const { tasks } = await post("media/queues/videos/tasks:claim", { lease_ms: HOUR_MS, worker: "encoder-7" });
+  await post("media/tasks/clip:extend", { lease_token: tasks[0].lease_token, lease_ms: HOUR_MS, progress: "frame 120" });
+  await row("clip encoder-7 media/videos frame 120").getByRole("link", { name: "clip" }).click();
+  await visible(page.getByText("is running on encoder-7."));
+});
+
+test("schedules are listed by namespace and link to their last task", async () => {
+  await open();
+  await link("Schedules").click();
+  await visible(page.getByText("No schedules in namespace bank."));
+  await link("shop").click();
+  await visible(row(/yearly 30 2 29 2 \* Europe\/Berlin shop\/reports Never 29 Feb \d{4}, 01:30:00/));
+  await visible(row(`sync Paused Every 1 h 30 min shop/orders ${MARKUP} Never`));
+  await assertNoInjection();
+  await put("jobs/schedules/tick", { queue: "ticks", every_ms: 1_000, task: {} });
+  await page.getByLabel("Namespace", { exact: true }).fill("jobs");
+  await button("Show").click();
+  await row("tick Every 1 s").locator("a:has(time)").click();
+  await visible(heading(/^tick-\d+$/));
+  await put("jobs/schedules/tick", { queue: "ticks", every_ms: 1_000, task: {}, paused: true });
+});
+
+test("records are browsed by prefix, page by page", async () => {
+  const effects = Array.from({ length: 60 }, (_, index) => ({ put: { key: `users/${100 + index}`, value: base64(`${index}`) } }));
+  await post("crm/records:write", { effects: [...effects, { put: { key: "..", value: base64("dots") } }] });
+  await open("#/records/crm");
+  await link("..").click();
+  assert.equal(await page.getByLabel("Value").textContent(), "dots");
+  await link("Records in crm").click();
+  await page.getByLabel("Key prefix").fill("users/");
+  await page.getByLabel("Key prefix").press("Enter");
+  await link("..").waitFor({ state: "hidden" });
+  await button("Show more records").click();
+  await visible(row("users/159 59 2 B"));
+  assert.equal(await page.locator("#records tbody tr").count(), 60);
+  await open("#/record/crm/missing");
+  await visible(errorBanner("Record missing was not found."));
+});
+
+test("a record shows its value and lease, and offers no way to change them", async () => {
+  await open("#/records/shop");
+  await visible(row(`locks/nightly Empty 0 B ${MARKUP}`));
+  await visible(row(`odd/${MARKUP} Binary 3 B`));
+  await assertNoInjection();
+  await link("settings/theme").click();
+  assert.equal(await page.getByLabel("Value").textContent(), JSON.stringify({ dark: true, note: MARKUP }, null, 2));
+  await assertNoInjection();
+  assert.equal(await page.locator("#view button, #view input").count(), 0);
+  await page.goBack();
+  await link(`odd/${MARKUP}`).click();
+  await visible(heading(`odd/${MARKUP}`));
+  await visible(link("Download 3 bytes"));
+  await assertNoInjection();
+  await page.goBack();
+  await link("locks/nightly").click();
+  assert.equal(await detail("Lease holder").textContent(), MARKUP);
+  assert.match(await detail("Fencing token").textContent(), /^[1-9]\d*$/);
+});
+
+test("user data in tasks stays text", async () => {
+  await open("#/queues/shop/orders");
+  await visible(page.getByRole("cell", { name: MARKUP }).first());
+  await assertNoInjection();
+  await open("#/tasks/shop/bad");
   const payload = await page.getByLabel("Payload").textContent();
   assert.ok(payload.includes(JSON.stringify(MARKUP)), payload);
   assert.ok(payload.includes('\n  "big": 12345678901234567890'), "no digit is rounded");
+  assert.equal(await page.getByText("[object Object]").count(), 0);
   assert.equal(await page.getByLabel("Last error").textContent(), MARKUP);
   assert.equal(await page.getByLabel("Earlier error").textContent(), `first ${MARKUP}`);
-  assert.equal(await page.locator("main img, main script").count(), 0);
-  assert.ok(!(await page.title()).includes("broken in"));
+  await assertNoInjection();
 });
 
-test("failed tasks run again, and waiting ones can be cancelled", async () => {
+test("dead-lettered tasks can be retried, and waiting ones cancelled", async () => {
   const queue = "shop/queues/bills";
-  await post(`${queue}/tasks:batch`, { tasks: [{ id: "bill/1" }, { id: "bill/2" }, { id: "bill/3" }] });
-  for (let n = 0; n < 3; n++) await settle(queue, "fail", { discard: true });
-  await page.goto(`${STORE}/ui/#/queues/shop/bills/DISCARDED`);
-  await page.getByRole("link", { name: "bill/1" }).click();
-  await page.getByRole("button", { name: "Run again" }).click();
-  await shown(page.getByText("Available: it waits for a worker."));
-  await page.getByRole("button", { name: "Cancel" }).click();
-  await shown(page.getByText("Cancelled: it does not run."));
-  await page.getByRole("link", { name: "shop/bills" }).click();
-  await page.getByRole("link", { name: "Discarded 2" }).click();
-  const runAll = async () => {
-    const asked = page.waitForEvent("dialog");
-    // The click may end only after the answer.
-    page.getByRole("button", { name: "Run all again" }).click();
-    return asked;
+  await createTasks(queue, 3, (index) => ({ id: `bill/${index + 1}` }));
+  for (let count = 0; count < 3; count++) await settle(queue, "fail", { discard: true });
+  await open("#/queues/shop/bills/DISCARDED");
+  await link("bill/1").click();
+  await button("Retry").click();
+  await visible(page.getByText("Waiting for a worker."));
+  await button("Cancel").click();
+  await visible(page.getByText("Cancelled", { exact: true }));
+  await link("shop/bills").click();
+  await link("Dead-lettered 2").click();
+  const retryAll = async () => {
+    const dialog = page.waitForEvent("dialog");
+    // Not awaited: the click may resolve only after the dialog is closed.
+    button("Retry all").click();
+    return dialog;
   };
-  const first = await runAll();
-  assert.equal(first.message(), "Run 2 tasks of bills again?");
+  const first = await retryAll();
+  assert.equal(first.message(), "Retry 2 tasks in bills?");
   await first.dismiss();
-  await (await runAll()).accept();
-  await shown(page.getByRole("status").filter({ hasText: "2 tasks run again." }));
-  await shown(page.getByRole("link", { name: "Available 2" }));
-  await shown(page.getByText("No tasks."));
+  await (await retryAll()).accept();
+  await visible(page.getByRole("status").filter({ hasText: "Retried 2 tasks." }));
+  await visible(link("Available 2"));
+  await visible(page.getByText("No tasks."));
 });
 
-test("a queue is paused and resumed, and its tasks say so", async () => {
+test("a queue can be paused and resumed, and its tasks explain the wait", async () => {
   const queue = "shop/queues/parcels";
-  await post(`${queue}/tasks:batch`, { tasks: [{ id: "parcel/1", group: "ada" }] });
-  await page.goto(`${STORE}/ui/#/queues/shop/parcels`);
-  await page.getByRole("button", { name: "Pause" }).click();
-  await shown(page.getByText("The queue is paused."));
-  await page.getByRole("link", { name: "parcel/1" }).click();
-  await shown(page.getByText("Available: it waits, because the queue is paused."));
-  await shown(page.getByRole("definition").filter({ hasText: "ada" }));
-  await page.getByRole("link", { name: "TaskStore" }).click();
-  await shown(row("shop/parcels paused 1"));
-  await post(`${queue}:resume`, {});
-  await shown(row("shop/parcels 1"));
-  await page.getByRole("link", { name: "shop/parcels" }).click();
-  await shown(page.getByRole("button", { name: "Pause" }));
-  assert.ok(await page.getByRole("button", { name: "Resume" }).isHidden());
+  await createTasks(queue, 1, () => ({ id: "parcel/1", group: "ada", labels: ["fragile"], run_ms_max: 90_000 }));
+  await open("#/queues/shop/parcels");
+  await button("Pause").click();
+  await visible(button("Resume"));
+  await link("parcel/1").click();
+  await visible(page.getByText("Waiting: the queue is paused."));
+  assert.equal(await detail("Group").textContent(), "ada");
+  assert.equal(await detail("Labels").textContent(), "fragile");
+  assert.equal(await detail("Timeout").textContent(), "1 min 30 s");
+  await link("TaskStore").click();
+  await visible(row("shop/parcels Paused 1"));
+  await link("shop/parcels").click();
+  await button("Resume").click();
+  await visible(button("Pause"));
+  await link("TaskStore").click();
+  await visible(row("shop/parcels 1"));
 });
 
-test("a task leads to the one that waits for it", async () => {
+test("a child links to its parent", async () => {
   const tasks = [{ id: "report" }, { id: "part-1", parent: "report" }, { id: "part-2", parent: "report" }];
   await post("shop/queues/reports/tasks:batch", { tasks });
   await settle("shop/queues/reports", "fail", { discard: true });
-  await page.goto(`${STORE}/ui/#/tasks/shop/part-2`);
-  await page.getByRole("link", { name: "report", exact: true }).click();
-  await shown(heading("report"));
-  await shown(page.getByText("Pending: it waits until its children are finished."));
-  await shown(page.getByText("1 not finished, 1 failed"));
+  await open("#/tasks/shop/part-2");
+  await link("report").click();
+  await visible(heading("report"));
+  await visible(page.getByText("Waiting for its children to finish."));
+  await visible(page.getByText("1 unfinished, 1 failed"));
   await settle("shop/queues/reports", "complete", {});
-  await shown(page.getByText("Available: it waits for a worker."));
+  await visible(page.getByText("Waiting for a worker."));
 });
 
-test("bytes that are no text can be downloaded", async () => {
-  await page.goto(`${STORE}/ui/#/tasks/bank/binary`);
+test("a binary payload can be downloaded", async () => {
+  await open("#/tasks/bank/binary");
   const download = page.waitForEvent("download");
-  await page.getByRole("link", { name: "Download 3 bytes" }).click();
+  await link("Download 3 bytes").click();
   const file = await fs.readFile(await (await download).path());
   assert.deepEqual([...file], [0, 255, 254]);
 });
 
 test("a task is found by its id in any namespace", async () => {
-  await page.goto(`${STORE}/ui/`);
+  await open();
   const search = page.getByRole("search").getByRole("textbox", { name: "Find a task" });
   await search.fill("later");
   await search.press("Enter");
-  await shown(heading("later"));
-  await shown(page.getByText("no worker gets it before"));
+  await visible(heading("later"));
+  await visible(page.getByText("Delayed until"));
   await search.fill("shop/bad");
   await search.press("Enter");
-  await shown(heading("bad"));
+  await visible(heading("bad"));
   await search.fill("nothing");
   await search.press("Enter");
-  await shown(page.getByRole("alert").filter({ hasText: "There is no task nothing." }));
+  await visible(errorBanner("Task nothing was not found."));
 });
 
-test("a store that is away is named until it is back", async () => {
-  await page.goto(`${STORE}/ui/`);
-  await shown(row("127.0.0.1 Leads"));
+test("an unreachable store is reported until it is back", async () => {
+  await open();
+  await visible(row("127.0.0.1 Leader"));
   await stopStore();
-  await shown(page.getByRole("alert").filter({ hasText: "The store cannot be reached." }));
-  await startStore();
+  await visible(errorBanner("Cannot reach the store."));
+  stopStore = await startStore(path.join(directory, "data"));
   await page.waitForFunction(() => document.querySelector("[role=alert]").textContent === "");
-  await shown(row("shop/mail"));
+  await visible(row("shop/mail"));
+  await page.reload();
+  assert.match(await queueValue("shop/mail", "Created/min"), /^[–0]$/, "the log replay is not a burst of tasks");
 });
 
-test("a store with rules asks for a token and keeps it until the tab is closed", async () => {
+test("a store with access rules asks for a token, which lasts until the tab is closed", async () => {
   const token = "on-call-".repeat(4);
-  await fs.mkdir(path.join(folder, "tokens"));
-  await fs.writeFile(path.join(folder, "tokens", "on-call"), token);
+  await fs.mkdir(path.join(directory, "tokens"));
+  await fs.writeFile(path.join(directory, "tokens", "on-call"), token);
   const rules = { tokensSecretName: "tokens", rules: [{ to: [{ token: "on-call" }], may: ["Create", "Read"] }] };
-  await fs.writeFile(path.join(folder, "access.yaml"), JSON.stringify(rules));
-  const place = ["--listen-ip", ADDRESS, "--client-port", "7410", "--health-port", "7413"];
-  const more = ["--data-dir", path.join(folder, "guarded"), "--access", path.join(folder, "access.yaml")];
-  const guarded = spawn(process.env.TASKSTORE, ["dev", ...place, ...more], { stdio: "ignore" });
+  const accessFile = path.join(directory, "access.yaml");
+  await fs.writeFile(accessFile, JSON.stringify(rules));
+  const stop = await startStore(path.join(directory, "secured"), { port: 7410, flags: ["--access", accessFile] });
   try {
-    while (!(await fetch(`http://${ADDRESS}:7413/ready`).catch(() => ({}))).ok) await pause(20);
     const url = `http://${ADDRESS}:7410`;
     const headers = { Authorization: `Bearer ${token}` };
     await fetch(`${url}/v1/namespaces/default/queues/secret/tasks`, { method: "POST", body: "{}", headers });
+    const wrong = "x".repeat(32);
+    const rejection = await fetch(`${url}/v1/queues`, { headers: { Authorization: `Bearer ${wrong}` } });
+    const { reason, detail: message } = await rejection.json();
+    assert.equal(reason, "TOKEN_INVALID");
     await page.goto(`${url}/ui/`);
-    const field = page.getByLabel("Your token");
-    await field.fill("x".repeat(32));
+    const field = page.getByLabel("Access token");
+    await field.fill(wrong);
     await field.press("Enter");
-    await shown(page.getByRole("alert").filter({ hasText: "the token is refused" }));
+    await visible(errorBanner(message));
     await field.fill(token);
     await field.press("Enter");
-    await shown(row("default/secret"));
+    await visible(row("default/secret"));
     await page.reload();
-    await shown(row("default/secret"));
+    await visible(row("default/secret"));
     assert.ok(!page.url().includes(token));
     const other = await context.newPage();
     await other.goto(`${url}/ui/`);
-    await shown(other.getByLabel("Your token"));
+    await visible(other.getByLabel("Access token"));
     await other.close();
   } finally {
-    guarded.kill();
-    await once(guarded, "exit");
+    await stop();
   }
 });
 
-test("every view is accessible and fits, light and dark, on a phone and on a desk", async () => {
+test("every view is accessible and fits, in light and dark, on a phone and a desktop", async () => {
   const views = {
     queues: ["", row("shop/mail")],
     queue: ["#/queues/shop/mail", row("mail-000")],
     task: ["#/tasks/shop/bad", page.getByLabel("Payload")],
+    workers: ["#/workers", row("mail-002")],
+    schedules: ["#/schedules/shop", row("yearly")],
+    records: ["#/records/shop", row("settings/theme")],
+    record: ["#/record/shop/settings%2Ftheme", page.getByLabel("Value")],
   };
-  for (const [name, [hash, sign]] of Object.entries(views)) {
+  for (const [name, [hash, content]] of Object.entries(views)) {
     await page.goto("about:blank");
-    await page.goto(`${STORE}/ui/${hash}`);
-    await shown(sign);
+    await open(hash);
+    await visible(content);
+    await page.evaluate(axe.source);
     for (const [device, viewport] of Object.entries({ phone: PHONE, desktop: DESKTOP })) {
       await page.setViewportSize(viewport);
       for (const colorScheme of ["light", "dark"]) {
         await page.emulateMedia({ colorScheme });
-        const where = `${name}-${device}-${colorScheme}`;
+        const variant = `${name}-${device}-${colorScheme}`;
         if (process.env.SCREENSHOTS) {
-          await page.screenshot({ path: path.join(process.env.SCREENSHOTS, `${where}.png`), fullPage: true });
+          await page.screenshot({ path: path.join(process.env.SCREENSHOTS, `${variant}.png`), fullPage: true });
         }
-        await page.evaluate(axe.source);
         const { violations } = await page.evaluate(() => window.axe.run());
         const found = violations.map(({ help, nodes }) => `${help}: ${nodes.map((node) => node.html).join(" ")}`);
-        assert.deepEqual(found, [], where);
-        const width = await page.evaluate(() => document.documentElement.scrollWidth);
-        assert.ok(width <= viewport.width, `${where} is ${width} pixels wide`);
+        assert.deepEqual(found, [], variant);
+        const overflowing = await page.evaluate(() =>
+          [...document.querySelectorAll("html, .table")].filter((box) => box.scrollWidth > box.clientWidth).length,
+        );
+        assert.equal(overflowing, 0, `${variant} scrolls sideways`);
       }
     }
   }

@@ -1,503 +1,203 @@
-// Shows what the HTTP API answers. Every text of users becomes a text node, never markup.
+// The web UI. Each view polls the HTTP API in `load` and builds its DOM in `render`; the router at the end of this file
+// runs one view at a time. User data only ever becomes text nodes and attribute values, never markup.
 
+const MINUTE_MS = 60_000;
 const REFRESH_MS = 3_000;
-// How far back the charts go: as far as anything is known, within these bounds.
-const [CHART_MS_MIN, CHART_MS] = [60_000, 10 * 60_000];
-// Rates are those of the last minute.
-const RATE_MS = 60_000;
+// Charts use the shortest of these spans that fits their history.
+const CHART_SPANS_MS = [1, 2, 4, 10].map((minutes) => minutes * MINUTE_MS);
+const CHART_STEPS = 60;
+// The store samples every 15 s. After a longer gap in polling, its history is better than ours.
+const HISTORY_GAP_MS = 20_000;
+const API_PAGE_MAX = 1_000;
 const QUEUES_STEP = 200;
-// The most queues that one answer has.
-const QUEUES_MAX = 1_000;
-const TASKS_STEP = 50;
-// Longer texts are cut, so that the browser stays quick. The download has the whole.
+const ROWS_STEP = 50;
+const RUNNING_ROWS_MAX = 200;
+const NAMESPACE_LINKS_MAX = 20;
+const PREVIEW_LENGTH = 120;
+// Longer values are truncated to keep the browser responsive, and offered as a download.
 const TEXT_MAX = 50_000;
+// The same threshold as the alert on queue limits.
+const USAGE_WARNING = 0.8;
 
-const STATES = ["PENDING", "SCHEDULED", "AVAILABLE", "RUNNING", "RETRYABLE", "COMPLETED", "DISCARDED", "CANCELLED"];
-
-// Each action on a task: its label, the verb in its address, and the states in which it changes something.
-const ACTIONS = [
-  ["Run again", "run", ["DISCARDED", "CANCELLED"]],
-  ["Run now", "run", ["PENDING", "SCHEDULED", "RETRYABLE"]],
-  ["Cancel", "cancel", ["PENDING", "SCHEDULED", "AVAILABLE", "RUNNING", "RETRYABLE"]],
-];
-
-// The reasons for which an available task is not claimed.
-const HINDRANCES = {
-  PAUSE: "the queue is paused",
-  QUEUE_LIMIT: "the queue runs as many tasks as its rules allow",
-  GROUP_LIMIT: "its group runs as many tasks as the rules of the queue allow",
-  RATE: "the queue has started as many tasks as its rules allow",
-  TURN: "other tasks of the queue come first",
+// Label and colour of each task state.
+const STATES = {
+  PENDING: ["Pending", "neutral"],
+  SCHEDULED: ["Scheduled", "neutral"],
+  AVAILABLE: ["Available", "neutral"],
+  RUNNING: ["Running", "info"],
+  RETRYABLE: ["Retrying", "warning"],
+  COMPLETED: ["Completed", "success"],
+  DISCARDED: ["Dead-lettered", "danger"],
+  CANCELLED: ["Cancelled", "neutral"],
 };
+const UNFINISHED = ["PENDING", "SCHEDULED", "AVAILABLE", "RUNNING", "RETRYABLE"];
+const RETRIABLE = ["DISCARDED", "CANCELLED"];
 
-const at = (id) => document.getElementById(id);
+// ---- DOM ----
 
-// Makes an element. Children are elements or texts.
-function make(tag, attributes = {}, ...children) {
-  const svg = ["svg", "polyline"].includes(tag);
-  const made = svg ? document.createElementNS("http://www.w3.org/2000/svg", tag) : document.createElement(tag);
-  Object.entries(attributes).forEach(([name, value]) => made.setAttribute(name, value));
-  made.append(...children);
-  return made;
+const byId = (id) => document.getElementById(id);
+
+const SVG_TAGS = ["svg", "polyline", "polygon", "line", "rect", "text"];
+const HANDLERS = ["onclick", "onsubmit", "oninput", "onpointermove", "onpointerleave"];
+
+// Children may be nested arrays. Falsy children and attributes are skipped, so `condition && value` works for both.
+function h(tag, attributes = {}, ...children) {
+  const element = SVG_TAGS.includes(tag)
+    ? document.createElementNS("http://www.w3.org/2000/svg", tag)
+    : document.createElement(tag);
+  for (const [name, value] of Object.entries(attributes)) {
+    if (HANDLERS.includes(name)) element[name] = value;
+    else if (value) element.setAttribute(name, value);
+  }
+  element.append(...children.flat(Infinity).filter(Boolean));
+  return element;
 }
 
-// ---- The API ----
+// Updates the children of `target` in place to match `source`, which preserves focus, selection and typed text.
+function patch(target, source) {
+  const key = (node) => `${node.nodeName} ${node.dataset?.key ?? ""}`;
+  const wanted = [...source.childNodes];
+  const reusable = new Map(wanted.map((node) => [key(node), []]));
+  for (const node of target.childNodes) reusable.get(key(node))?.push(node);
+  const nodes = wanted.map((node) => {
+    const old = reusable.get(key(node)).shift();
+    if (old) patchNode(old, node);
+    return old ?? node;
+  });
+  const kept = new Set(nodes);
+  [...target.childNodes].filter((node) => !kept.has(node)).forEach((node) => node.remove());
+  let next = target.firstChild;
+  for (const node of nodes) {
+    if (node === next) next = next.nextSibling;
+    else target.insertBefore(node, next);
+  }
+}
+
+function patchNode(old, node) {
+  if (old instanceof Text) {
+    if (old.data !== node.data) old.data = node.data;
+    return;
+  }
+  for (const name of old.getAttributeNames()) if (!node.hasAttribute(name)) old.removeAttribute(name);
+  for (const { name, value } of node.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
+  for (const name of HANDLERS) old[name] = node[name];
+  patch(old, node);
+}
+
+// ---- HTTP API ----
+
+const TOKEN_KEY = "taskstore-token";
 
 const path = (...parts) => parts.map(encodeURIComponent).join("/");
+const resource = (...parts) => `namespaces/${path(...parts)}`;
+const get = (route, query) => request(route, query);
+const post = (route, body = {}) => request(route, {}, { method: "POST", body: JSON.stringify(body) });
 
-// The key under which the token is kept until the tab is closed.
-const TOKEN = "taskstore-token";
-
-// Asks for a token, which a store with rules needs. The token never travels where others could read it.
-function askForToken() {
-  at("token").hidden = !isSecureContext;
-  return isSecureContext ? "" : " Open this page over HTTPS to give one.";
-}
-
-// Gets an answer, or throws an error that says what the store said.
-async function ask(what, parameters = {}, change) {
-  const url = new URL(`../v1/${what}`, document.baseURI);
-  Object.entries(parameters).forEach(([name, value]) => value && url.searchParams.set(name, value));
-  const options = change ? { method: "POST", body: JSON.stringify(change) } : {};
-  const token = sessionStorage.getItem(TOKEN);
-  if (token && isSecureContext) options.headers = { Authorization: `Bearer ${token}` };
-  let response;
-  try {
-    response = await fetch(url, { cache: "no-store", ...options });
-  } catch {
-    throw new Error("The store cannot be reached.");
+async function request(route, query = {}, options = {}) {
+  const url = new URL(`../v1/${route}`, document.baseURI);
+  Object.entries(query).forEach(([name, value]) => value && url.searchParams.set(name, value));
+  // Tokens are only accepted and sent over HTTPS or loopback.
+  const token = isSecureContext && sessionStorage.getItem(TOKEN_KEY);
+  const headers = token ? { Authorization: `Bearer ${token}` } : {};
+  const response = await fetch(url, { cache: "no-store", headers, ...options }).catch(() => {
+    throw new Error("Cannot reach the store.");
+  });
+  if (response.ok) return response.json();
+  const problem = await response.json().catch(() => ({}));
+  let message = problem.detail ?? `The store returned HTTP ${response.status}.`;
+  if (response.status === 401) {
+    byId("sign-in").hidden = !isSecureContext;
+    if (!isSecureContext) message += " Open the web UI over HTTPS to sign in.";
   }
-  const answer = await response.json().catch(() => ({}));
-  if (response.ok) return answer;
-  const hint = response.status === 401 ? askForToken() : "";
-  const error = new Error((answer.detail ?? `The store answered with status ${response.status}.`) + hint);
-  error.reason = answer.reason;
-  throw error;
+  throw Object.assign(new Error(message), { reason: problem.reason });
 }
 
-// ---- Words and numbers ----
+// Stores have no list of namespaces, so this returns those that have a queue.
+async function listNamespaces() {
+  const { queues } = await get("queues", { page_size: API_PAGE_MAX });
+  return [...new Set(queues.map((queue) => queue.namespace))];
+}
+
+// A list that grows page by page. With `live` it also refreshes, but only while it takes a single request: a longer
+// list would shift under the reader, and make the store scan it on every poll.
+function pagedList(route, field, query, { live }) {
+  const navigation = currentNavigation;
+  let [next, requests, wantsMore] = ["", 0, false];
+  const list = {
+    async load() {
+      const restart = !list.items || (live && requests === 1 && !next);
+      if (!restart && !wantsMore) return;
+      let [page, count] = [{ next_page_token: restart ? "" : next }, restart ? 0 : requests];
+      // A filtered page can be empty even though more items follow.
+      do {
+        page = await get(route, { ...query, page_size: ROWS_STEP, page_token: page.next_page_token });
+        count += 1;
+      } while (page[field].length === 0 && page.next_page_token && navigation === currentNavigation);
+      list.items = restart ? page[field] : [...list.items, ...page[field]];
+      [next, requests, wantsMore] = [page.next_page_token, count, false];
+    },
+    render(columns, keyOf, empty) {
+      const showMore = () => {
+        wantsMore = true;
+        refresh();
+      };
+      return [table(field, columns, list.items, keyOf, empty), next && button(`Show more ${field}`, showMore, "more")];
+    },
+  };
+  return list;
+}
+
+// ---- Formatting ----
 
 const number = (value) => value.toLocaleString("en");
+const compact = (value) => value.toLocaleString("en", { notation: "compact" });
+const plural = (count, noun) => `${number(count)} ${noun}${count === 1 ? "" : "s"}`;
+const sum = (items, valueOf) => items.reduce((total, item) => total + valueOf(item), 0);
+const fieldLabel = (name) => name[0].toUpperCase() + name.slice(1).replace("_ms", "").replaceAll("_", " ");
+const fromBase64 = (text) => Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
+const preview = (text) => (text.length > PREVIEW_LENGTH ? `${text.slice(0, PREVIEW_LENGTH)}…` : text);
 
+const TIME_UNITS = [["d", 86_400_000], ["h", 3_600_000], ["min", 60_000], ["s", 1_000], ["ms", 1]];
+
+// Exact, for settings: "1 min 30 s".
+function duration(ms) {
+  const parts = TIME_UNITS.map(([unit, size], index) => {
+    const count = Math.floor((ms % (TIME_UNITS[index - 1]?.[1] ?? Infinity)) / size);
+    return count && `${number(count)} ${unit}`;
+  });
+  return parts.filter(Boolean).join(" ") || "0 s";
+}
+
+// Rounded down to one unit, for elapsed time: "1 min".
 function age(ms) {
-  const units = [["d", 86_400_000], ["h", 3_600_000], ["min", 60_000], ["s", 1_000]];
-  const [unit, size] = units.find(([, size]) => ms >= size) ?? ["s", 1_000];
-  return `${number(Math.floor(ms / size))} ${unit}`;
+  const [, size] = TIME_UNITS.find(([, size]) => Math.max(ms, 1_000) >= size);
+  return duration(Math.max(0, ms - (ms % size)));
 }
 
-function time(ms) {
+function byteSize(bytes) {
+  const exponent = Math.min(4, Math.floor(Math.log2(Math.max(bytes, 1)) / 10));
+  const value = (bytes / 1024 ** exponent).toLocaleString("en", { maximumFractionDigits: 1 });
+  return `${value} ${["B", "KiB", "MiB", "GiB", "TiB"][exponent]}`;
+}
+
+function timestamp(ms) {
   const date = new Date(ms);
-  const shown = date.toLocaleString(undefined, { dateStyle: "medium", timeStyle: "medium" });
-  return make("time", { datetime: date.toISOString() }, shown);
+  if (Number.isNaN(date.getTime())) return `${number(ms)} ms after 1970`;
+  const text = date.toLocaleString(undefined, { dateStyle: "medium", timeStyle: "medium" });
+  return h("time", { datetime: date.toISOString() }, text);
 }
 
-const word = (state) => state[0].toUpperCase() + state.slice(1).toLowerCase();
-
-// ---- The last minutes of each queue ----
-
-// Samples by queue, oldest first. The first ones are those that the store has kept.
-const samples = new Map();
-// The time of the oldest sample.
-let known = Date.now();
-
-function note(namespace, queue, stats, recent = []) {
-  const name = `${namespace}/${queue}`;
-  const now = Date.now();
-  const sample = ({ ago_ms = 0, available, created_total, completed_total, failed_total }) => ({
-    at: now - ago_ms,
-    available,
-    created_total,
-    completed_total,
-    failed_total,
-  });
-  const before = (samples.get(name) ?? recent.map(sample)).filter(({ at }) => now - at <= CHART_MS);
-  const kept = [...before, sample(stats)];
-  samples.set(name, kept);
-  known = Math.min(known, kept[0].at);
-  return kept;
-}
-
-// How much a counter rises in a minute, by two samples.
-function rate(counter, from, to) {
-  const ms = to.at - from.at;
-  return ms > 0 ? ((to[counter] - from[counter]) * 60_000) / ms : 0;
-}
-
-// The rate of the last minute as text, once there are two samples.
-function rateNow(counter, kept) {
-  const last = kept.at(-1);
-  const first = kept.find((sample) => last.at - sample.at <= RATE_MS);
-  if (first === last) return "";
-  const value = rate(counter, first, last);
-  return value > 0 && value < 10 ? value.toFixed(1) : number(Math.round(value));
-}
-
-// Returns points of time and rate. Each rate is that of the last few samples, because single ones jump.
-function rates(counter, kept) {
-  return kept.slice(1).map((to, index) => [to.at, rate(counter, kept[Math.max(0, index - 3)], to)]);
-}
-
-// Draws lines over the last minutes, all to one scale that begins at 0.
-function draw(svg, label, lines) {
-  const [width, height, edge] = [100, 20, 1];
-  const highest = Math.max(1, ...lines.flatMap(([, points]) => points.map(([, value]) => value)));
-  const now = Date.now();
-  const span = Math.min(CHART_MS, Math.max(CHART_MS_MIN, now - known));
-  const x = (ms) => Math.max(0, width - ((now - ms) / span) * width).toFixed(2);
-  const y = (value) => (height - edge - (value / highest) * (height - 2 * edge)).toFixed(2);
-  svg.setAttribute("viewBox", `0 0 ${width} ${height}`);
-  svg.setAttribute("preserveAspectRatio", "none");
-  svg.setAttribute("role", "img");
-  svg.setAttribute("aria-label", label);
-  const drawn = lines.map(([name, points]) =>
-    make("polyline", { class: name, points: points.map(([ms, value]) => `${x(ms)},${y(value)}`).join(" ") }),
-  );
-  svg.replaceChildren(...drawn);
-}
-
-function drawDepth(svg, kept) {
-  const depths = kept.map((sample) => sample.available);
-  const label = `Available tasks: ${number(Math.min(...depths))} to ${number(Math.max(...depths))}, now ${number(depths.at(-1))}`;
-  draw(svg, label, [["available", kept.map((sample) => [sample.at, sample.available])]]);
-}
-
-// ---- Tables ----
-
-// Puts rows into a table. A row that was there before keeps its element, and with it focus and selection.
-function fill(table, rows) {
-  const body = table.tBodies[0];
-  const before = new Map([...body.rows].map((row) => [row.dataset.key, row]));
-  const now = rows.map(({ key, cells }) => {
-    const row = before.get(key) ?? make("tr", { "data-key": key });
-    cells.forEach(({ text = "", is = "", link, chart, note = "" }, index) => {
-      let place = row.cells[index];
-      if (!place) {
-        place = index === 0 ? make("th", { scope: "row" }) : make("td");
-        if (link) place.append(make("a", { href: link }), make("span", { class: "note" }));
-        if (chart) place.append(make("svg"));
-        row.append(place);
-      }
-      place.className = is;
-      if (chart) return chart(place.firstChild);
-      if (link) place.lastChild.textContent = note && ` ${note}`;
-      const target = link ? place.firstChild : place;
-      if (text instanceof Node) target.replaceChildren(text);
-      else if (target.textContent !== text) target.textContent = text;
-    });
-    return row;
-  });
-  const isSame = now.length === body.rows.length && now.every((row, index) => row === body.rows[index]);
-  if (!isSame) body.replaceChildren(...now);
-  table.hidden = rows.length === 0;
-}
-
-// ---- All queues ----
-
-let queuesShown = QUEUES_STEP;
-// The list whose last minutes the store has told.
-let recentOf;
-
-async function showQueues() {
-  // While the store has no leader, its members still answer.
-  const outcomes = await Promise.allSettled([refreshQueues(), refreshMembers()]);
-  const refused = outcomes.find((outcome) => outcome.status === "rejected");
-  if (refused) throw refused.reason;
-}
-
-async function refreshQueues() {
-  const typed = at("filter-name").value.trim();
-  const [prefix, namespace] = typed.split("/").reverse();
-  const list = `${typed} ${queuesShown}`;
-  const page = await ask("queues", { namespace, prefix, page_size: queuesShown, recent: list !== recentOf });
-  recentOf = list;
-  const rows = page.queues.map(({ namespace, queue, stats, recent, paused }) => {
-    const kept = note(namespace, queue, stats, recent);
-    const failed = rateNow("failed_total", kept);
-    return {
-      key: `${namespace}/${queue}`,
-      cells: [
-        { text: `${namespace}/${queue}`, link: `#/queues/${path(namespace, queue)}`, note: paused ? "paused" : "" },
-        { text: number(stats.available), is: "number" },
-        { text: number(stats.running), is: "number wide" },
-        { text: stats.available ? age(stats.oldest_available_ms) : "", is: "number" },
-        { text: rateNow("created_total", kept), is: "number wide" },
-        { text: rateNow("completed_total", kept), is: "number wide" },
-        { text: failed, is: ["", "0"].includes(failed) ? "number wide" : "number wide bad" },
-        { chart: (svg) => drawDepth(svg, kept), is: "wide" },
-      ],
-    };
-  });
-  fill(at("queue-list"), rows);
-  const isCut = page.next_page_token !== "" && queuesShown >= QUEUES_MAX;
-  const none = typed ? `No queue begins with ${typed}.` : "There is no queue yet. The first task of a queue makes it.";
-  const cut = `Only the first ${number(QUEUES_MAX)} queues are shown. Type the beginning of a name to see others.`;
-  at("queues-note").textContent = rows.length === 0 ? none : isCut ? cut : "";
-  at("queues-more").hidden = !page.next_page_token || isCut;
-}
-
-// The beginning of a member's DNS name. Addresses stay whole.
-const shortName = (name) => (/^[\d.:]+$/.test(name) ? name : name.split(".")[0]);
-
-async function refreshMembers() {
-  const { members } = await ask("members");
-  const state = (member) => {
-    if (!member.answers) return "Does not answer";
-    if (member.disk_high_water) return "Disk nearly full";
-    if (!member.ready) return "Not ready";
-    if (!member.votes) return "Catches up";
-    return member.leads ? "Leads" : "Follows";
-  };
-  const rows = members.map((member) => ({
-    key: String(member.id),
-    cells: [
-      { text: shortName(member.name) },
-      { text: state(member), is: member.answers && member.ready && !member.disk_high_water ? "" : "bad" },
-      { text: member.answers ? number(member.applied_index) : "", is: "number" },
-      { text: member.version, is: "wide" },
-    ],
-  }));
-  fill(at("member-list"), rows);
-  const backup = Math.max(...members.map((member) => member.backup_ms));
-  const words = backup ? ["The newest state in a bucket is of ", time(backup), "."] : ["No member has written a backup since it started."];
-  at("backup").replaceChildren(...words);
-}
-
-// ---- A queue ----
-
-let tasksShown = {};
-
-// Returns a queue. Below feature level 3 the store knows only how many tasks it has.
-async function askQueue(place) {
+// Returns undefined if the bytes are not UTF-8.
+function decodeText(bytes) {
   try {
-    return await ask(place);
-  } catch (error) {
-    if (error.reason !== "FEATURE_NOT_ACTIVE") throw error;
-    return { stats: await ask(`${place}/stats`) };
-  }
-}
-
-async function showQueue(namespace, queue, state) {
-  const name = `${namespace}/${queue}`;
-  at("queue-title").textContent = name;
-  const place = `namespaces/${path(namespace)}/queues`;
-  const { stats, paused } = await askQueue(`${place}/${path(queue)}`);
-  let recent;
-  if (!samples.has(name)) {
-    const page = await ask(place, { prefix: queue, page_size: 1, recent: true });
-    recent = page.queues.find((listed) => listed.queue === queue)?.recent;
-  }
-  const kept = note(namespace, queue, stats, recent);
-  at("queue-available").textContent = number(stats.available);
-  drawDepth(at("queue-depth"), kept);
-  const counters = ["created", "completed", "failed"];
-  const now = counters.map((name) => rateNow(`${name}_total`, kept) || "…");
-  counters.forEach((name, index) => (at(`queue-${name}`).textContent = now[index]));
-  const label = `A minute: ${counters.map((name, index) => `${name} ${now[index]}`).join(", ")}`;
-  draw(at("queue-rates"), label, counters.map((name) => [name, rates(`${name}_total`, kept)]));
-  const oldest = stats.available
-    ? `The oldest available task has waited for ${age(stats.oldest_available_ms)}.`
-    : "No task waits for a worker.";
-  at("queue-oldest").textContent = paused ? `The queue is paused. ${oldest}` : oldest;
-  at("pause").hidden = paused !== false;
-  at("resume").hidden = paused !== true;
-  const link = (name, count, href, isCurrent) =>
-    make("a", { href, ...(isCurrent && { "aria-current": "page" }) }, `${name} ${number(count)}`);
-  const here = `#/queues/${path(namespace, queue)}`;
-  const all = STATES.reduce((sum, name) => sum + stats[name.toLowerCase()], 0);
-  const links = [link("All", all, here, !state)];
-  STATES.forEach((name) => links.push(link(word(name), stats[name.toLowerCase()], `${here}/${name}`, name === state)));
-  replaceLinks(at("queue-states"), links);
-  const key = `${name}/${state}`;
-  at("run-all").hidden = !["DISCARDED", "CANCELLED"].includes(state) || stats[state.toLowerCase()] === 0;
-  if (tasksShown.key !== key) fill(at("task-list"), []);
-  // A long list stays as it is while people read it, and the store is not searched again and again.
-  const isShort = tasksShown.requests === 1 && !tasksShown.next;
-  if (tasksShown.key !== key || isShort) {
-    tasksShown = { key, rows: [], next: "", requests: 0 };
-    await moreTasks(namespace, queue, state);
-  }
-}
-
-// Replaces links in place, so that the one with the focus keeps it.
-function replaceLinks(place, links) {
-  const before = [...place.children];
-  const isSame = before.length === links.length && links.every((link, index) => link.isEqualNode(before[index]));
-  if (isSame) return;
-  const focused = before.indexOf(document.activeElement);
-  place.replaceChildren(...links);
-  place.children[focused]?.focus();
-}
-
-async function moreTasks(namespace, queue, state) {
-  const shown = tasksShown;
-  let found = 0;
-  // A page may be empty although more tasks follow.
-  do {
-    const parameters = { states: state, page_size: TASKS_STEP, page_token: shown.next };
-    const page = await ask(`namespaces/${path(namespace)}/queues/${path(queue)}/tasks`, parameters);
-    shown.next = page.next_page_token;
-    shown.requests += 1;
-    shown.rows.push(...page.tasks.map(taskRow));
-    found += page.tasks.length;
-  } while (found === 0 && shown.next && shown === tasksShown);
-  if (shown !== tasksShown) return;
-  fill(at("task-list"), shown.rows);
-  at("tasks-none").hidden = shown.rows.length > 0;
-  at("tasks-more").hidden = !shown.next;
-}
-
-function taskRow(task) {
-  return {
-    key: task.id,
-    cells: [
-      { text: task.id, link: `#/tasks/${path(task.namespace, task.id)}` },
-      { text: word(task.state), is: task.state === "DISCARDED" ? "bad" : "" },
-      { text: task.kind, is: "wide free" },
-      { text: `${task.attempts} of ${task.attempts_max}`, is: "number wide" },
-      { text: time(task.created_ms), is: "wide" },
-      { text: task.error.slice(0, 120), is: "wide free" },
-    ],
-  };
-}
-
-// ---- A task ----
-
-let taskShown = {};
-
-// Fields of a task that the page shows in its own words, or not at all.
-const WORDED = `namespace queue id kind payload content_type priority not_before_ms lease_ms attempts_max state attempts
-  abandonments created_ms finished_ms lease_token result error payload_bytes revision group parent children children_failed
-  waits_for waits_until_ms errors worker`.split(/\s+/);
-// The schemas of the OpenAPI document.
-let schemas;
-
-// Returns the other fields of a task, as far as they are set, with names and values for people.
-async function others(task) {
-  schemas ??= (await ask("openapi.json")).components.schemas;
-  const described = { ...schemas.Task.properties, ...schemas.NewTask.properties };
-  const names = Object.keys(described).filter((name) => !WORDED.includes(name) && task[name]?.toString());
-  const value = (name) => {
-    if (Array.isArray(task[name])) return task[name].join(" ");
-    if (typeof task[name] !== "number") return String(task[name]);
-    if (described[name].description?.startsWith("Unix time in milliseconds")) return time(task[name]);
-    return name.includes("_ms") ? age(task[name]) : number(task[name]);
-  };
-  const title = (name) => word(name.replace("_ms", "").replaceAll("_", " "));
-  return names.filter((name) => task[name] !== 0 && task[name] !== false).map((name) => [title(name), value(name)]);
-}
-
-async function showTask(namespace, id) {
-  at("task-title").textContent = id;
-  const place = `namespaces/${path(namespace)}/tasks/${path(id)}`;
-  const brief = await ask(place);
-  // Why a task waits can change while the task itself does not.
-  const key = JSON.stringify(brief);
-  if (taskShown.key === key) return;
-  const task = await ask(place, { view: "FULL" });
-  taskShown = { key };
-  at("task-queue").textContent = `${task.namespace}/${task.queue}`;
-  at("task-queue").href = `#/queues/${path(task.namespace, task.queue)}`;
-  at("task-state").replaceChildren(...why(task));
-  const possible = ACTIONS.filter(([, , states]) => states.includes(task.state));
-  const buttons = possible.map(([label, verb]) => {
-    const button = make("button", { type: "button" }, label);
-    on(button, "click", async () => {
-      await ask(`${place}:${verb}`, {}, {});
-      show(true);
-    });
-    return button;
-  });
-  at("task-actions").replaceChildren(...buttons);
-  const isGone = task.payload === "" && task.payload_bytes > 0;
-  const facts = {
-    Kind: task.kind,
-    Priority: `${task.priority}, where 0 comes first`,
-    Attempts: `${task.attempts} of ${task.attempts_max}`,
-    Lease: age(task.lease_ms),
-    Group: task.group,
-    Parent: task.parent && make("a", { href: `#/tasks/${path(namespace, task.parent)}` }, task.parent),
-    Children: children(task),
-    Payload: `${number(task.payload_bytes)} bytes ${task.content_type}${isGone ? " (no longer kept)" : ""}`,
-  };
-  const shown = [...Object.entries(facts).filter(([, value]) => value !== ""), ...(await others(task))];
-  at("task-facts").replaceChildren(...shown.flatMap(([name, value]) => [make("dt", {}, name), make("dd", {}, value)]));
-  at("task-history").replaceChildren(...history(task).map((words) => make("li", {}, ...words)));
-  const texts = errors(task, id);
-  texts.push(text("Payload", bytes(task.payload), id), text("Result", bytes(task.result), id));
-  at("task-texts").replaceChildren(...texts.flat());
-}
-
-// Says how the tasks stand that name this one as their parent.
-function children(task) {
-  const parts = [[task.children, "not finished"], [task.children_failed, "failed"]];
-  return parts.filter(([count]) => count).map(([count, word]) => `${number(count)} ${word}`).join(", ");
-}
-
-// Says what a task waits for, or how it ended.
-function why(task) {
-  const hindrance = HINDRANCES[task.waits_for];
-  const words = {
-    PENDING: ["Pending: it waits until its children are finished."],
-    SCHEDULED: ["Scheduled: no worker gets it before ", time(task.not_before_ms), "."],
-    AVAILABLE: [`Available: it waits${hindrance ? `, because ${hindrance}` : " for a worker"}.`],
-    RUNNING: [`Running: ${task.worker ? `worker ${task.worker}` : "a worker"} has it for attempt ${task.attempts} of ${task.attempts_max}.`],
-    RETRYABLE: ["Retryable: it has failed or lost its worker, and waits for its next attempt."],
-    COMPLETED: ["Completed."],
-    DISCARDED: ["Discarded: it has failed, and is not tried again."],
-    CANCELLED: ["Cancelled: it does not run."],
-  };
-  return words[task.state] ?? [word(task.state)];
-}
-
-function history(task) {
-  // The attempt that runs or has succeeded counts, too.
-  const failures = task.attempts - (["RUNNING", "COMPLETED"].includes(task.state) ? 1 : 0);
-  const times = (count, one, many) => (count === 1 ? one : `${number(count)} ${many}`);
-  const lines = [["Created ", time(task.created_ms)]];
-  if (task.not_before_ms) lines.push(["Due ", time(task.not_before_ms)]);
-  if (failures) lines.push([times(failures, "An attempt failed", "attempts failed")]);
-  if (task.abandonments) lines.push([times(task.abandonments, "A lease ran out", "leases ran out")]);
-  if (task.finished_ms) lines.push([`${word(task.state)} `, time(task.finished_ms)]);
-  return lines;
-}
-
-// Shows the errors of a task with their times, the last one first.
-function errors(task, id) {
-  // Some stores know the last one alone, without its time.
-  const known = task.errors?.length > 0 ? [...task.errors].reverse() : [{ message: task.error }];
-  return known.map(({ failed_ms, message }, index) => {
-    const parts = text(index === 0 ? "Last error" : "Earlier error", new TextEncoder().encode(message), id);
-    if (failed_ms) parts[0]?.append(", ", time(failed_ms));
-    return parts;
-  });
-}
-
-const bytes = (base64) => Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0));
-
-// Shows bytes as text if they are text, with a link to all of them.
-function text(title, content, id) {
-  if (content.length === 0) return [];
-  const heading = make("h2", {}, title);
-  let read;
-  try {
-    read = pretty(new TextDecoder("utf-8", { fatal: true }).decode(content));
+    return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
   } catch {
-    read = undefined;
+    return undefined;
   }
-  const isWhole = read !== undefined && read.length <= TEXT_MAX;
-  const parts = [heading];
-  if (read !== undefined) parts.push(make("pre", { tabindex: "0", "aria-label": title }, read.slice(0, TEXT_MAX)));
-  if (isWhole) return parts;
-  const link = make("a", { download: `${id}.${title.toLowerCase()}`, href: "#" }, `Download ${number(content.length)} bytes`);
-  link.addEventListener("click", () => {
-    link.href = URL.createObjectURL(new Blob([content]));
-    setTimeout(() => URL.revokeObjectURL(link.href), REFRESH_MS);
-  });
-  return [...parts, make("p", {}, link)];
 }
 
-// Indents JSON, and returns any other text as it is. Numbers stay as they were written: JavaScript would round some.
-function pretty(text) {
+// Indents JSON and returns other text unchanged. It works on tokens, because JSON.stringify would round large numbers.
+function indentJson(text) {
   try {
     JSON.parse(text);
   } catch {
@@ -505,120 +205,932 @@ function pretty(text) {
   }
   const tokens = text.match(/"(?:\\.|[^"\\])*"|[{}[\],:]|[^\s{}[\],:"]+/g) ?? [];
   let [out, depth] = ["", 0];
-  const line = () => "\n" + "  ".repeat(depth);
+  const newline = () => "\n" + "  ".repeat(depth);
   tokens.forEach((token, index) => {
-    const isEmpty = "]}".includes(token) && "[{".includes(tokens[index - 1]);
     if ("]}".includes(token)) {
       depth -= 1;
-      out += isEmpty ? token : line() + token;
+      out += "[{".includes(tokens[index - 1]) ? token : newline() + token;
       return;
     }
-    if (index > 0 && "[{,".includes(tokens[index - 1])) out += line();
+    if (index > 0 && "[{,".includes(tokens[index - 1])) out += newline();
     out += token === ":" ? ": " : token;
     if ("[{".includes(token)) depth += 1;
   });
   return out;
 }
 
-// ---- Addresses and events ----
+// ---- Components ----
 
-// The names in the address: #/queues/NAMESPACE/QUEUE/STATE or #/tasks/NAMESPACE/ID.
-const names = () => location.hash.split("/").slice(2).map(decodeURIComponent);
+const link = (text, ...route) => h("a", { href: `#/${path(...route)}` }, text);
+const queueName = ({ namespace, queue }) => `${namespace}/${queue}`;
+const queueLink = (item) => link(queueName(item), "queues", item.namespace, item.queue);
+const taskLink = (namespace, id) => link(id, "tasks", namespace, id);
+const muted = (...text) => h("span", { class: "muted" }, text);
+const badge = (text, tone) => [" ", h("span", { class: `badge ${tone}` }, text)];
+const stateBadge = (state) => badge(...(STATES[state] ?? [state, "neutral"]));
+const countOf = (stats, ...states) => sum(states, (state) => stats[state.toLowerCase()] ?? 0);
+const section = (title, ...content) => h("section", { "data-key": title }, h("h2", {}, title), content);
+const breadcrumb = (...content) => h("p", { class: "breadcrumb" }, content);
+const footnote = (...text) => h("p", { class: "footnote" }, text);
 
-// Returns the section for the address, with the function that fills it.
-function route() {
-  const [, kind] = location.hash.split("/");
-  if (kind === "queues" && names().length >= 2) return ["queue", () => showQueue(...names())];
-  if (kind === "tasks" && names().length === 2) return ["task", () => showTask(...names())];
-  return ["queues", showQueues];
+function button(label, run, style) {
+  return h("button", { type: "button", class: style, "data-key": label, onclick: action(run) }, label);
 }
 
-let turn = 0;
+function heading(title, badges, ...controls) {
+  const titles = h("div", {}, h("h1", { id: "title", tabindex: "-1" }, title), badges);
+  return h("div", { class: "heading" }, titles, h("div", { class: "controls" }, controls));
+}
 
-// Shows the section for the address, and refreshes it until another one is shown.
-async function show(isNew) {
-  const mine = ++turn;
-  const [name, refresh] = route();
-  const sections = [...at("main").querySelectorAll("section")];
-  tasksShown = {};
-  taskShown = {};
-  while (mine === turn) {
-    if (!document.hidden) {
-      const problem = await refresh().then(() => "", (error) => error.message);
-      if (mine !== turn) return;
-      sections.forEach((section) => (section.hidden = section.id !== name));
-      if (at("problem").textContent !== problem) at("problem").textContent = problem;
-      const title = at(`${name}-title`);
-      document.title = `${title.textContent} · TaskStore`;
-      if (isNew) title.focus();
-      isNew = false;
+function textField(label, attributes) {
+  const input = h("input", { autocomplete: "off", autocapitalize: "off", spellcheck: "false", ...attributes });
+  return h("label", {}, label, " ", input);
+}
+
+// Each item is [content, route, isCurrent].
+function tabs(label, items) {
+  const links = items.map(([content, route, isCurrent]) =>
+    h("a", { href: `#/${path(...route)}`, "aria-current": isCurrent && "page" }, content),
+  );
+  return h("nav", { class: "tabs", "aria-label": label }, links);
+}
+
+// Each column is [label, class, cellOf]. Class `wide` hides it on small screens. `rows` is undefined until loaded.
+function table(name, columns, rows, keyOf, empty) {
+  if (!rows) return undefined;
+  if (rows.length === 0) return h("p", { class: "card empty" }, empty);
+  const head = columns.map(([label, style]) => h("th", { scope: "col", class: style }, label));
+  const body = rows.map((row) => {
+    const cells = columns.map(([, style, cellOf], index) =>
+      h(index === 0 ? "th" : "td", { scope: index === 0 && "row", class: style }, cellOf(row)),
+    );
+    return h("tr", { "data-key": keyOf(row) }, cells);
+  });
+  const element = h("table", { id: name }, h("thead", {}, h("tr", {}, head)), h("tbody", {}, body));
+  return h("div", { class: "card table", "data-key": name }, element);
+}
+
+// Skips entries without a value.
+function details(entries, style = "details") {
+  const present = entries.filter(([, value]) => value);
+  const items = present.map(([label, value]) => h("div", {}, h("dt", {}, label), h("dd", {}, value)));
+  return h("dl", { class: style }, items);
+}
+
+// Shows bytes as text if possible, with a download link if they are binary or truncated.
+function valueSection(title, bytes, fileName, note) {
+  if (bytes.length === 0) return undefined;
+  const decoded = decodeText(bytes);
+  const text = decoded && indentJson(decoded);
+  const download = ({ currentTarget }) => {
+    const url = URL.createObjectURL(new Blob([bytes]));
+    currentTarget.href = url;
+    setTimeout(() => URL.revokeObjectURL(url), REFRESH_MS);
+  };
+  const attributes = { href: "#", download: `${fileName}.${title.toLowerCase()}`, onclick: download };
+  return h(
+    "section",
+    {},
+    h("h2", {}, title, note && [" ", muted(note)]),
+    text && h("pre", { class: "card", tabindex: "0", "aria-label": title }, text.slice(0, TEXT_MAX)),
+    (!text || text.length > TEXT_MAX) && h("p", {}, h("a", attributes, `Download ${plural(bytes.length, "byte")}`)),
+  );
+}
+
+// ---- Queue history and rates ----
+
+const COUNTERS = ["created_total", "completed_total", "failed_total"];
+
+// Samples by queue name, oldest first. They start with the store's own samples, and each poll adds one.
+const histories = new Map();
+
+function needsHistory(queue) {
+  const last = histories.get(queueName(queue))?.at(-1);
+  return !last || Date.now() - last.time > HISTORY_GAP_MS;
+}
+
+function recordSample(queue) {
+  const now = Date.now();
+  const name = queueName(queue);
+  const history = needsHistory(queue) ? [] : histories.get(name);
+  const reported = history.length > 0 ? [queue.stats] : [...(queue.recent ?? []), queue.stats];
+  for (const raw of reported) {
+    const previous = history.at(-1);
+    const sample = { time: now - (raw.ago_ms ?? 0), available: raw.available, raw };
+    // A queue's counters restart when it is removed and created again. Ours keep rising.
+    const hasRestarted = previous && raw.created_total < previous.raw.created_total;
+    for (const counter of COUNTERS) {
+      const base = previous ? previous[counter] - (hasRestarted ? 0 : previous.raw[counter]) : 0;
+      sample[counter] = base + raw[counter];
     }
-    await new Promise((resolve) => setTimeout(resolve, REFRESH_MS));
+    history.push(sample);
   }
+  const kept = history.filter(({ time }) => now - time <= CHART_SPANS_MS.at(-1) + MINUTE_MS);
+  histories.set(name, kept);
+  return kept;
 }
 
-// Returns the namespace and the id of a task. Every namespace that has a queue is asked. An id may have a slash, too.
-async function find(typed) {
-  const id = typed.trim();
-  const { queues } = await ask("queues", { page_size: QUEUES_MAX });
-  const places = [...new Set(queues.map((queue) => queue.namespace))].map((namespace) => [namespace, id]);
-  const [namespace, ...rest] = id.split("/");
-  if (rest.length > 0) places.unshift([namespace, rest.join("/")]);
-  for (const [namespace, id] of places) {
-    const found = await ask(`namespaces/${path(namespace)}/tasks/${path(id)}`).catch((error) => {
+// Interpolates linearly between the two samples around `time`.
+function valueAt(history, field, time) {
+  let [low, high] = [0, history.length - 1];
+  if (time >= history[high].time) return history[high][field];
+  if (time <= history[low].time) return history[low][field];
+  while (high - low > 1) {
+    const middle = (low + high) >> 1;
+    if (history[middle].time <= time) low = middle;
+    else high = middle;
+  }
+  const [from, to] = [history[low], history[high]];
+  return from[field] + ((to[field] - from[field]) * (time - from.time)) / (to.time - from.time);
+}
+
+// The counter's increase in the minute before `time`. Undefined if the history is too short to tell.
+function ratePerMinute(history, counter, time = history.at(-1).time) {
+  const increase = valueAt(history, counter, time) - valueAt(history, counter, time - MINUTE_MS);
+  const covered = time - history[0].time;
+  // A history that starts at zero is complete: nothing happened before it.
+  if (covered >= MINUTE_MS || history[0].created_total === 0) return increase;
+  return increase > 0 ? (increase * MINUTE_MS) / covered : undefined;
+}
+
+const rateText = (rate) => (rate === undefined ? "–" : number(rate > 0 ? Math.max(1, Math.round(rate)) : 0));
+
+// ---- Charts ----
+
+// Evenly spaced times that end at the newest sample, with their x positions in percent.
+function timeAxis(queueHistories) {
+  const end = Math.max(...queueHistories.map((history) => history.at(-1).time));
+  const start = Math.min(...queueHistories.map((history) => history[0].time));
+  const span = CHART_SPANS_MS.find((span) => span >= end - start) ?? CHART_SPANS_MS.at(-1);
+  const step = span / CHART_STEPS;
+  const points = Array.from({ length: CHART_STEPS + 1 }, (_, index) => ({
+    time: end - span + index * step,
+    x: (100 * index) / CHART_STEPS,
+  }));
+  return { span, points: points.filter(({ time }) => time > start - step) };
+}
+
+// Whole, round ticks from 0 to at least `max`.
+function valueTicks(max) {
+  const magnitude = 10 ** Math.floor(Math.log10(Math.max(max / 4, 1)));
+  const step = magnitude * [1, 2, 5, 10].find((factor) => factor * magnitude * 4 >= max);
+  return Array.from({ length: Math.max(1, Math.ceil(max / step)) + 1 }, (_, index) => index * step);
+}
+
+// Stretches to fill its parent. A single series also gets a shaded area.
+function plot(points, series, top) {
+  const shapes = series.map(({ style, values }) => {
+    const line = values.map((value, index) => `${points[index].x.toFixed(1)},${(100 - (100 * value) / top).toFixed(1)}`);
+    const area = [`${points[0].x},100`, ...line, "100,100"];
+    return [
+      series.length === 1 && h("polygon", { class: style, points: area.join(" ") }),
+      h("polyline", { class: style, points: line.join(" ") }),
+    ];
+  });
+  return h("svg", { viewBox: "0 0 100 100", preserveAspectRatio: "none", "aria-hidden": "true" }, shapes);
+}
+
+function describeSeries({ label, values }) {
+  const [min, max, now] = [Math.min(...values), Math.max(...values), values.at(-1)].map(Math.round).map(number);
+  return `${label}: ${min} to ${max}, now ${now}`;
+}
+
+// The pointer's x position in percent, by chart title. It outlives a refresh.
+const cursors = new Map();
+
+function chart(title, { span, points }, series) {
+  const ticks = valueTicks(Math.max(...series.flatMap(({ values }) => values)));
+  const top = ticks.at(-1);
+  const cursor = cursors.get(title);
+  const distances = points.map(({ x }) => Math.abs(x - (cursor ?? 100)));
+  const selected = distances.indexOf(Math.min(...distances));
+  const grid = ticks.map((tick) => {
+    const y = `${100 - (100 * tick) / top}%`;
+    return [h("line", { x2: "100%", y1: y, y2: y }), h("text", { class: "y", x: "-8", y }, compact(tick))];
+  });
+  const labels = [["start", `${duration(span)} ago`], ["middle", `${duration(span / 2)} ago`], ["end", "now"]];
+  const times = labels.map(([anchor, text], index) =>
+    h("text", { x: `${50 * index}%`, y: "100%", dy: "18", "text-anchor": anchor }, text),
+  );
+  const x = `${points[selected].x}%`;
+  const moveCursor = ({ type, clientX, currentTarget }) => {
+    const { left, width } = currentTarget.getBoundingClientRect();
+    cursors.set(title, type === "pointerleave" ? undefined : (100 * (clientX - left)) / width);
+    patch(currentTarget.closest("figure"), chart(title, { span, points }, series));
+  };
+  const attributes = { role: "img", "aria-label": series.map(describeSeries).join("; ") };
+  const graph = h(
+    "svg",
+    { ...attributes, class: "graph", onpointermove: moveCursor, onpointerleave: moveCursor },
+    grid,
+    times,
+    plot(points, series, top),
+    cursor !== undefined && h("line", { class: "cursor", x1: x, x2: x, y2: "100%" }),
+  );
+  const legend = series.map(({ label, style, values }) => [
+    " ",
+    h("span", { class: `legend ${style}` }, `${label} `, h("b", {}, number(Math.round(values[selected])))),
+  ]);
+  const when = cursor !== undefined && muted(" ", new Date(points[selected].time).toLocaleTimeString());
+  return h("figure", { class: "card" }, h("figcaption", {}, h("strong", {}, title, when), legend), graph);
+}
+
+function backlogSeries(queueHistories, points) {
+  const values = points.map(({ time }) => sum(queueHistories, (history) => valueAt(history, "available", time)));
+  return { label: "Available", style: "available", values };
+}
+
+// Backlog and throughput, summed over the given queues.
+function charts(queueHistories) {
+  const axis = timeAxis(queueHistories);
+  const rates = COUNTERS.map((counter) => {
+    const name = counter.replace("_total", "");
+    const total = ({ time }) => sum(queueHistories, (history) => ratePerMinute(history, counter, time) ?? 0);
+    return { label: fieldLabel(name), style: name, values: axis.points.map(total) };
+  });
+  const backlog = chart("Backlog", axis, [backlogSeries(queueHistories, axis.points)]);
+  return h("div", { class: "charts", "data-key": "charts" }, backlog, chart("Tasks per minute", axis, rates));
+}
+
+function sparkline(history) {
+  const { points } = timeAxis([history]);
+  const series = backlogSeries([history], points);
+  const attributes = { class: "sparkline", role: "img", "aria-label": describeSeries(series) };
+  return h("svg", attributes, plot(points, [series], Math.max(1, ...series.values)));
+}
+
+// ---- Overview ----
+
+// The states that show at a glance whether queues are healthy.
+function summary(allStats) {
+  const tiles = ["AVAILABLE", "RUNNING", "RETRYABLE", "DISCARDED"].map((state) => {
+    const count = sum(allStats, (stats) => countOf(stats, state));
+    return [STATES[state][0], h("span", { class: alarmTone(state, count) }, number(count))];
+  });
+  return details(tiles, "tiles");
+}
+
+const alarmTone = (state, count) => count > 0 && ["RETRYABLE", "DISCARDED"].includes(state) && STATES[state][1];
+const usageTone = (share) => (share >= 1 ? "danger" : share >= USAGE_WARNING ? "warning" : "info");
+const percent = (share) => `${Math.floor(share * 100 + 1e-9)}%`;
+
+function queueBadges(paused, stats, { max_length, max_bytes } = {}) {
+  const length = max_length ? countOf(stats, ...UNFINISHED) / max_length : 0;
+  const share = Math.max(length, max_bytes ? stats.unfinished_bytes / max_bytes : 0);
+  const usage = share >= USAGE_WARNING && badge(share >= 1 ? "Full" : `${percent(share)} full`, usageTone(share));
+  return [paused && badge("Paused", "neutral"), usage];
+}
+
+function countColumn(state, style) {
+  const cellOf = ({ namespace, queue, stats }) => {
+    const count = countOf(stats, state);
+    if (count === 0) return muted("0");
+    const href = `#/${path("queues", namespace, queue, state)}`;
+    return h("a", { href, class: `count ${alarmTone(state, count) || ""}` }, number(count));
+  };
+  return [STATES[state][0], style, cellOf];
+}
+
+function rateColumn(label, counter) {
+  const cellOf = ({ history }) => {
+    const rate = ratePerMinute(history, counter);
+    return rate ? rateText(rate) : muted(rateText(rate));
+  };
+  return [label, "number wider", cellOf];
+}
+
+const QUEUE_COLUMNS = [
+  ["Queue", "", (queue) => [queueLink(queue), queueBadges(queue.paused, queue.stats, queue)]],
+  countColumn("AVAILABLE", "number"),
+  countColumn("RUNNING", "number wide"),
+  countColumn("RETRYABLE", "number"),
+  countColumn("DISCARDED", "number"),
+  ["Oldest", "number wide", ({ stats }) => (stats.available ? age(stats.oldest_available_ms) : muted("–"))],
+  rateColumn("Created/min", "created_total"),
+  rateColumn("Completed/min", "completed_total"),
+  rateColumn("Failed/min", "failed_total"),
+  ["Backlog", "wide", ({ history }) => sparkline(history)],
+];
+
+function memberStatus(member) {
+  if (!member.answers) return badge("Unreachable", "danger");
+  if (member.disk_high_water) return badge("Disk nearly full", "danger");
+  if (!member.ready) return badge("Not ready", "danger");
+  if (!member.votes) return badge("Learner", "info");
+  return member.leads ? badge("Leader", "success") : badge("Follower", "neutral");
+}
+
+const MEMBER_COLUMNS = [
+  // The first label of a DNS name, or a whole IP address.
+  ["Member", "", ({ name }) => (/^[\d.:]+$/.test(name) ? name : name.split(".")[0])],
+  ["Status", "", memberStatus],
+  ["Version", "wide", ({ version }) => version],
+  ["Applied index", "number", (member) => member.answers && number(member.applied_index)],
+];
+
+function overviewView() {
+  let [filter, pageSize] = ["", QUEUES_STEP];
+  let queues, hasMore, emptyText, members;
+
+  async function loadQueues() {
+    const typed = filter;
+    const [prefix, namespace] = typed.split("/").reverse();
+    const list = (recent) => get("queues", { namespace, prefix, page_size: pageSize, recent });
+    let page = await list(!queues);
+    if (queues && page.queues.some(needsHistory)) page = await list(true);
+    queues = page.queues.map((queue) => ({ ...queue, history: recordSample(queue) }));
+    hasMore = page.next_page_token !== "";
+    emptyText = typed ? `No queue starts with ${typed}.` : "No queues yet. A queue is created on first use.";
+  }
+
+  const setFilter = ({ target }) => {
+    filter = target.value.trim();
+    refresh();
+  };
+  const showMore = () => {
+    pageSize += QUEUES_STEP;
+    refresh();
+  };
+
+  function renderMembers() {
+    const backup = Math.max(...members.map((member) => member.backup_ms));
+    const note = backup ? ["Backed up to ", timestamp(backup), "."] : "No backup since the members started.";
+    return section("Members", table("members", MEMBER_COLUMNS, members, ({ id }) => String(id)), footnote(note));
+  }
+
+  return {
+    title: "Queues",
+    async load() {
+      // Members respond even without a leader, which is when they matter most.
+      const loadMembers = async () => ({ members } = await get("members"));
+      const results = await Promise.allSettled([loadQueues(), loadMembers()]);
+      const failure = results.find(({ status }) => status === "rejected");
+      if (failure) throw failure.reason;
+    },
+    render: () => [
+      heading("Queues", [], textField("Filter", { placeholder: "prefix or namespace/prefix", oninput: setFilter })),
+      queues?.length && [summary(queues.map(({ stats }) => stats)), charts(queues.map(({ history }) => history))],
+      table("queues", QUEUE_COLUMNS, queues, queueName, emptyText),
+      hasMore && footnote(`Totals cover the ${plural(queues.length, "queue")} shown. Use the filter to find others.`),
+      hasMore && pageSize < API_PAGE_MAX && button("Show more queues", showMore, "more"),
+      members && renderMembers(),
+    ],
+  };
+}
+
+// ---- Queue ----
+
+function usage(used, limit, format) {
+  if (!limit) return muted("Unlimited");
+  const share = used / limit;
+  const bar = h("rect", { width: percent(Math.min(share, 1)), height: "100%" });
+  const meter = h("svg", { class: `meter ${usageTone(share)}`, "aria-hidden": "true" }, bar);
+  return [`${format(used)} of ${format(limit)} (${percent(share)})`, meter];
+}
+
+// A setting of 0 means the default.
+function queueSettings({ rules, stats }) {
+  const { max_length, max_bytes, running_max, group_running_max, starts_max, starts_per_ms, ordered, ...rest } = rules;
+  const { attempts_max, crashes_max, retry_ms_first, retry_ms_max, keep_ms, keep_tasks, ...unknown } = rest;
+  const setting = (value, format, fallback) => (value ? format(value) : muted(fallback));
+  const rateLimit = (count) => `${number(count)} per ${duration(starts_per_ms || 1_000)}`;
+  return details([
+    ["Max length", usage(countOf(stats, ...UNFINISHED), max_length, number)],
+    ["Max bytes", usage(stats.unfinished_bytes, max_bytes, byteSize)],
+    ["Concurrency limit", setting(running_max, number, "Unlimited")],
+    ["Group concurrency", setting(group_running_max, number, "Unlimited")],
+    ["Rate limit", setting(starts_max, rateLimit, "Unlimited")],
+    ["FIFO groups", setting(ordered, () => "On", "Off")],
+    ["Max attempts", setting(attempts_max, number, "Default (40)")],
+    ["Max lease expirations", setting(crashes_max, number, "Default")],
+    ["Initial backoff", setting(retry_ms_first, duration, "Default (1 s)")],
+    ["Max backoff", setting(retry_ms_max, duration, "Default (1 h)")],
+    ["Retention", setting(keep_ms, duration, "Default (1 d)")],
+    ["Retention count", setting(keep_tasks, number, "Default")],
+    ...Object.entries(unknown).map(([name, value]) => [fieldLabel(name), value && String(value)]),
+  ]);
+}
+
+const attempts = (task) => `${task.attempts} of ${task.attempts_max}`;
+
+const TASK_COLUMNS = [
+  ["Task", "", (task) => taskLink(task.namespace, task.id)],
+  ["State", "", (task) => stateBadge(task.state)],
+  ["Kind", "wide text", (task) => task.kind],
+  ["Attempts", "number wide", attempts],
+  ["Created", "wide", (task) => timestamp(task.created_ms)],
+  ["Last error", "wide text", (task) => preview(task.error)],
+];
+
+function queueView(namespace, name, state) {
+  const id = { namespace, queue: name };
+  const route = resource(namespace, "queues", name);
+  const tasks = pagedList(`${route}/tasks`, "tasks", { states: state }, { live: true });
+  let queue, history;
+
+  // Below feature level 3 a store has no queue settings.
+  const getQueue = () =>
+    get(route).catch(async (error) => {
+      if (error.reason !== "FEATURE_NOT_ACTIVE") throw error;
+      return { stats: await get(`${route}/stats`) };
+    });
+
+  async function getRecent() {
+    const page = await get(resource(namespace, "queues"), { prefix: name, page_size: 1, recent: true });
+    return page.queues.find((listed) => listed.queue === name)?.recent;
+  }
+
+  async function togglePause() {
+    await post(`${route}:${queue.paused ? "resume" : "pause"}`);
+    navigate({ focus: true });
+  }
+
+  async function retryAll() {
+    const count = countOf(await get(`${route}/stats`), state);
+    if (!confirm(`Retry ${plural(count, "task")} in ${name}?`)) return;
+    const body = { action: "RUN", filter: { queue: name, states: [state] } };
+    let [retried, response] = [0, { more: true }];
+    while (response.more) {
+      response = await post(`${resource(namespace, "tasks")}:act`, body);
+      retried += response.tasks;
+    }
+    navigate({ focus: true });
+    byId("notice").textContent = `Retried ${plural(retried, "task")}.`;
+  }
+
+  function renderTasks({ stats }) {
+    const here = ["queues", namespace, name];
+    const label = (text, ...states) => [`${text} `, h("b", {}, number(countOf(stats, ...states)))];
+    const items = Object.entries(STATES).map(([one, [text]]) => [label(text, one), [...here, one], one === state]);
+    const canRetry = RETRIABLE.includes(state) && countOf(stats, state) > 0;
+    const filters = tabs("Task states", [[label("All", ...Object.keys(STATES)), here, !state], ...items]);
+    return section(
+      "Tasks",
+      h("div", { class: "toolbar" }, filters, canRetry && button("Retry all", retryAll, "primary")),
+      tasks.render(TASK_COLUMNS, (task) => task.id, "No tasks."),
+      stats.available && footnote(`The oldest available task has waited ${age(stats.oldest_available_ms)}.`),
+    );
+  }
+
+  return {
+    title: queueName(id),
+    // A link to one state is about its tasks, which are below the fold on a small screen.
+    reveal: state && ".toolbar",
+    async load() {
+      const recent = needsHistory(id) ? await getRecent() : undefined;
+      queue = await getQueue();
+      history = recordSample({ ...id, stats: queue.stats, recent });
+      await tasks.load();
+    },
+    render: () => [
+      breadcrumb(link("Queues")),
+      heading(
+        queueName(id),
+        queue && queueBadges(queue.paused, queue.stats, queue.rules),
+        queue?.rules && button(queue.paused ? "Resume" : "Pause", togglePause),
+      ),
+      queue && [charts([history]), queue.rules && section("Settings", queueSettings(queue)), renderTasks(queue)],
+    ],
+  };
+}
+
+// ---- Task ----
+
+// Label, API verb, and the states in which the action applies.
+const TASK_ACTIONS = [
+  ["Retry", "run", RETRIABLE],
+  ["Run now", "run", ["PENDING", "SCHEDULED", "RETRYABLE"]],
+  ["Cancel", "cancel", UNFINISHED],
+];
+
+const WAIT_REASONS = {
+  PAUSE: "Waiting: the queue is paused.",
+  QUEUE_LIMIT: "Waiting: the queue is at its concurrency limit.",
+  GROUP_LIMIT: "Waiting: its group is at its concurrency limit.",
+  RATE: "Waiting: the queue is at its rate limit.",
+  TURN: "Waiting behind other tasks in the queue.",
+};
+
+function explainState(task) {
+  const explanations = {
+    PENDING: () => "Waiting for its children to finish.",
+    SCHEDULED: () => ["Delayed until ", timestamp(task.not_before_ms), "."],
+    AVAILABLE: () => WAIT_REASONS[task.waits_for] ?? "Waiting for a worker.",
+    RUNNING: () => `Attempt ${attempts(task)} is running${task.worker ? ` on ${task.worker}` : ""}.`,
+    RETRYABLE: () => [
+      "The last attempt failed or its lease expired.",
+      task.waits_until_ms && [" The next one is due ", timestamp(task.waits_until_ms), "."],
+    ],
+    COMPLETED: () => "Finished successfully.",
+    DISCARDED: () => "In the dead-letter state (DISCARDED). It runs again only if you retry it.",
+    CANCELLED: () => "It runs again only if you retry it.",
+  };
+  return explanations[task.state]?.();
+}
+
+// Task fields that the view presents itself or omits. Any other field in the OpenAPI document is listed generically.
+const PRESENTED_FIELDS = `namespace queue id kind payload content_type priority not_before_ms lease_ms attempts_max state
+  attempts abandonments created_ms finished_ms lease_token result error payload_bytes revision group parent children
+  children_failed waits_for waits_until_ms errors worker run_ms_max start_by_ms`.split(/\s+/);
+
+let taskSchema;
+
+async function loadTaskSchema() {
+  const { Task, NewTask } = (await get("openapi.json")).components.schemas;
+  return { ...Task.properties, ...NewTask.properties };
+}
+
+function otherFields(task) {
+  const format = (name, value) => {
+    if (Array.isArray(value)) return value.join(" ");
+    if (typeof value !== "number") return String(value);
+    if (taskSchema[name].description?.startsWith("Unix time in milliseconds")) return timestamp(value);
+    return name.includes("_ms") ? duration(value) : number(value);
+  };
+  // The JSON fields repeat the payload and the result.
+  const isOther = (name) => !PRESENTED_FIELDS.includes(name) && !name.endsWith("json");
+  const names = Object.keys(taskSchema).filter((name) => task[name] && isOther(name));
+  return names.map((name) => [fieldLabel(name), format(name, task[name])]);
+}
+
+function taskDetails(task) {
+  const children = [[task.children, "unfinished"], [task.children_failed, "failed"]].filter(([count]) => count);
+  const isDropped = task.payload === "" && task.payload_bytes > 0;
+  return details([
+    ["Kind", task.kind],
+    ["Priority", [`${task.priority} `, muted("(0 is highest)")]],
+    ["Attempts", attempts(task)],
+    ["Lease expirations", task.abandonments && number(task.abandonments)],
+    ["Lease duration", duration(task.lease_ms)],
+    ["Timeout", task.run_ms_max && duration(task.run_ms_max)],
+    ["Group", task.group],
+    ["Parent", task.parent && taskLink(task.namespace, task.parent)],
+    ["Children", children.map(([count, label]) => `${number(count)} ${label}`).join(", ")],
+    ["Payload size", [byteSize(task.payload_bytes), isDropped && muted(" (no longer stored)")]],
+    ["Content type", task.content_type],
+    ["Created", timestamp(task.created_ms)],
+    ["Not before", task.not_before_ms && timestamp(task.not_before_ms)],
+    ["Expires", task.start_by_ms && timestamp(task.start_by_ms)],
+    ["Finished", task.finished_ms && timestamp(task.finished_ms)],
+    ...otherFields(task),
+  ]);
+}
+
+// Newest first. Older stores keep only the last error, without its time.
+function errorSections(task) {
+  const errors = task.errors?.length > 0 ? [...task.errors].reverse() : [{ message: task.error }];
+  return errors.map(({ failed_ms, message }, index) => {
+    const title = index === 0 ? "Last error" : "Earlier error";
+    return valueSection(title, new TextEncoder().encode(message), task.id, failed_ms && timestamp(failed_ms));
+  });
+}
+
+function taskView(namespace, id) {
+  const route = resource(namespace, "tasks", id);
+  let task, version, values;
+
+  function actionButton([label, verb, states]) {
+    const run = async () => {
+      await post(`${route}:${verb}`);
+      navigate({ focus: true });
+    };
+    return states.includes(task.state) && button(label, run, verb === "run" && "primary");
+  }
+
+  return {
+    title: id,
+    async load() {
+      // Poll without the payload. The revision is not enough to compare: a task's wait reason can change without it.
+      const current = JSON.stringify(await get(route));
+      if (current === version) return;
+      taskSchema ??= await loadTaskSchema();
+      task = await get(route, { view: "FULL" });
+      values = [["Payload", fromBase64(task.payload)], ["Result", fromBase64(task.result)]];
+      version = current;
+    },
+    render: () => [
+      breadcrumb(link("Queues"), task && [" / ", queueLink(task)]),
+      heading(id, task && stateBadge(task.state), task && TASK_ACTIONS.map(actionButton)),
+      task && [
+        h("p", { class: "lead" }, explainState(task)),
+        taskDetails(task),
+        errorSections(task),
+        values.map(([title, bytes]) => valueSection(title, bytes, id)),
+      ],
+    ],
+  };
+}
+
+// Task ids are unique per namespace and may contain slashes, so try "namespace/id" first and then every namespace.
+async function findTask(typed) {
+  const candidates = (await listNamespaces()).map((namespace) => [namespace, typed]);
+  const [first, ...rest] = typed.split("/");
+  if (rest.length > 0) candidates.unshift([first, rest.join("/")]);
+  for (const [namespace, id] of candidates) {
+    const task = await get(resource(namespace, "tasks", id)).catch((error) => {
       if (!["TASK_NOT_FOUND", "INVALID_FIELD"].includes(error.reason)) throw error;
     });
-    if (found) return [namespace, id];
+    if (task) return task;
   }
-  throw new Error(`There is no task ${id}.`);
+  throw new Error(`Task ${typed} was not found.`);
 }
 
-// Runs what a click or a key asks for, and says why if it fails.
-const on = (element, event, act) =>
-  element.addEventListener(event, async (happened) => {
-    happened.preventDefault();
-    at("done").textContent = "";
-    await act().catch((error) => (at("problem").textContent = error.message));
+// ---- Workers ----
+
+const workerName = (name) => name || muted("Unnamed");
+
+function workerQueues([, tasks]) {
+  const byQueue = new Map(tasks.map((task) => [queueName(task), task]));
+  return [...byQueue.values()].map((task, index) => [index > 0 && ", ", queueLink(task)]);
+}
+
+const WORKER_COLUMNS = [
+  ["Worker", "", ([name]) => workerName(name)],
+  ["Queues", "text", workerQueues],
+  ["Running", "number", ([, tasks]) => number(tasks.length)],
+];
+
+const RUNNING_COLUMNS = [
+  ["Task", "", (task) => taskLink(task.namespace, task.id)],
+  ["Worker", "text", (task) => workerName(task.worker)],
+  ["Queue", "wide text", queueLink],
+  ["Kind", "wide text", (task) => task.kind],
+  ["Progress", "wide text", (task) => preview(task.progress ?? "")],
+  ["Attempt", "number wide", attempts],
+];
+
+// Workers do not register with the store, so they are derived from the running tasks.
+function workersView() {
+  const navigation = currentNavigation;
+  let tasks, workers;
+
+  async function listAll(route, field, query, isEnough = () => false) {
+    const items = [];
+    let page = {};
+    do {
+      page = await get(route, { ...query, page_size: API_PAGE_MAX, page_token: page.next_page_token });
+      items.push(...page[field]);
+    } while (page.next_page_token && !isEnough(items) && navigation === currentNavigation);
+    return items;
+  }
+
+  return {
+    title: "Workers",
+    async load() {
+      const running = [];
+      for (const { namespace, queue, stats } of await listAll("queues", "queues")) {
+        if (stats.running === 0 || navigation !== currentNavigation) continue;
+        // Stop early, rather than scan the rest of a long backlog for running tasks.
+        const isEnough = (found) => found.length >= stats.running;
+        const route = resource(namespace, "queues", queue, "tasks");
+        running.push(await listAll(route, "tasks", { states: "RUNNING" }, isEnough));
+      }
+      tasks = running.flat().sort((a, b) => a.worker.localeCompare(b.worker));
+      const byWorker = new Map(tasks.map((task) => [task.worker, []]));
+      tasks.forEach((task) => byWorker.get(task.worker).push(task));
+      workers = [...byWorker];
+    },
+    render: () => [
+      heading("Workers"),
+      h("p", { class: "lead" }, "Workers that hold a lease on a task. Idle workers are not listed."),
+      table("workers", WORKER_COLUMNS, workers, ([name]) => name, "No tasks are running."),
+      tasks?.length &&
+        section(
+          "Running tasks",
+          table("running", RUNNING_COLUMNS, tasks.slice(0, RUNNING_ROWS_MAX), (task) => path(task.namespace, task.id)),
+          tasks.length > RUNNING_ROWS_MAX && footnote(`Showing ${RUNNING_ROWS_MAX} of ${plural(tasks.length, "task")}.`),
+        ),
+    ],
+  };
+}
+
+// ---- Schedules and records ----
+
+// Carries the choice over between the schedule and record views.
+let lastNamespace;
+
+// A list within one namespace. `fields` are further inputs, whose values follow the namespace in the URL.
+function namespacedView({ title, kind, namespace, fields = [], createList, columns, keyOf, empty }) {
+  let namespaces, list;
+
+  const submit = action(({ target }) => {
+    const hash = `#/${path(kind, ...new FormData(target).values())}`;
+    if (hash === location.hash) navigate({ focus: true });
+    else location.hash = hash;
   });
 
-on(at("skip"), "click", async () => at("main").focus());
-on(at("find"), "submit", async () => {
-  const found = await find(at("find-id").value);
-  location.hash = `#/tasks/${path(...found)}`;
-});
-on(at("token"), "submit", async () => {
-  sessionStorage.setItem(TOKEN, at("token-text").value.trim());
-  at("token").reset();
-  at("token").hidden = true;
-  show(true);
-});
-on(at("filter"), "submit", async () => show(false));
-on(at("filter-name"), "input", async () => show(false));
-on(at("queues-more"), "click", async () => {
-  queuesShown += QUEUES_STEP;
-  show(false);
-});
-on(at("tasks-more"), "click", () => moreTasks(...names()));
-for (const verb of ["pause", "resume"]) {
-  on(at(verb), "click", async () => {
-    const [namespace, queue] = names();
-    await ask(`namespaces/${path(namespace)}/queues/${path(queue)}:${verb}`, {}, {});
-    show(true);
+  function render() {
+    const namespaceField = ["Namespace", { name: "namespace", value: namespace, required: "required" }];
+    const inputs = [namespaceField, ...fields].map((field) => textField(...field));
+    const links = namespaces?.slice(0, NAMESPACE_LINKS_MAX).map((one) => [one, [kind, one], one === namespace]);
+    return [
+      heading(title, [], h("form", { onsubmit: submit }, inputs, h("button", {}, "Show"))),
+      links?.length && h("div", { class: "toolbar", "data-key": "namespaces" }, tabs("Namespaces", links)),
+      list?.render(columns(namespace), keyOf, empty(namespace)),
+    ];
+  }
+
+  return {
+    title,
+    async load() {
+      // Only a convenience: the caller may be allowed to read records but no queues.
+      namespaces ??= await listNamespaces().catch(() => undefined);
+      namespace ||= lastNamespace ?? namespaces?.[0] ?? "default";
+      lastNamespace = namespace;
+      list ??= createList(namespace);
+      await list.load();
+    },
+    render,
+  };
+}
+
+function scheduleTiming({ cron, time_zone, every_ms }) {
+  return cron ? [h("code", {}, cron), " ", muted(time_zone || "UTC")] : `Every ${duration(every_ms)}`;
+}
+
+function lastRun({ namespace, last_id, last_ms }) {
+  return last_ms ? link(timestamp(last_ms), "tasks", namespace, last_id) : muted("Never");
+}
+
+const SCHEDULE_COLUMNS = [
+  ["Name", "", ({ name, paused }) => [name, paused && badge("Paused", "neutral")]],
+  ["Schedule", "text", scheduleTiming],
+  ["Queue", "wide text", queueLink],
+  ["Kind", "wider text", ({ task }) => task.kind],
+  ["Last run", "wide", lastRun],
+  ["Next run", "", ({ next_ms }) => (next_ms ? timestamp(next_ms) : muted("–"))],
+];
+
+function schedulesView(namespace) {
+  return namespacedView({
+    title: "Schedules",
+    kind: "schedules",
+    namespace,
+    createList: (namespace) => pagedList(resource(namespace, "schedules"), "schedules", {}, { live: true }),
+    columns: () => SCHEDULE_COLUMNS,
+    keyOf: ({ name }) => name,
+    empty: (namespace) => `No schedules in namespace ${namespace}.`,
   });
 }
-on(at("run-all"), "click", async () => {
-  const [namespace, queue, state] = names();
-  const stats = await ask(`namespaces/${path(namespace)}/queues/${path(queue)}/stats`);
-  const count = stats[state.toLowerCase()];
-  if (!confirm(`Run ${count === 1 ? "1 task" : `${number(count)} tasks`} of ${queue} again?`)) return;
-  const request = { action: "RUN", filter: { queue, states: [state] } };
-  let [tasks, answer] = [0, { more: true }];
-  while (answer.more) {
-    answer = await ask(`namespaces/${path(namespace)}/tasks:act`, {}, request);
-    tasks += answer.tasks;
+
+const leaseHolder = (record) => record.lease_token !== "0" && (record.holder || muted("Unnamed"));
+const recordExpiry = (record) => (record.expires_ms ? timestamp(record.expires_ms) : muted("Never"));
+
+function recordPreview(record) {
+  const text = decodeText(fromBase64(record.value));
+  return text ? h("code", {}, preview(text)) : muted(text === "" ? "Empty" : "Binary");
+}
+
+function recordsView(namespace, prefix = "") {
+  return namespacedView({
+    title: "Records",
+    kind: "records",
+    namespace,
+    fields: [["Key prefix", { name: "prefix", value: prefix }]],
+    // A page carries whole values, which is too much to poll.
+    createList: (namespace) => pagedList(resource(namespace, "records"), "records", { prefix }, { live: false }),
+    columns: (namespace) => [
+      ["Key", "", ({ key }) => link(key, "record", namespace, key)],
+      ["Value", "wide text", recordPreview],
+      ["Size", "number", ({ value }) => byteSize(atob(value).length)],
+      ["Lease holder", "wide text", leaseHolder],
+      ["Expires", "wide", recordExpiry],
+    ],
+    keyOf: ({ key }) => key,
+    empty: (namespace) => (prefix ? `No key starts with ${prefix}.` : `No records in namespace ${namespace}.`),
+  });
+}
+
+function recordView(namespace, key) {
+  let record;
+
+  function renderRecord() {
+    const bytes = fromBase64(record.value);
+    const holder = leaseHolder(record);
+    const entries = [
+      ["Size", byteSize(bytes.length)],
+      ["Revision", record.revision],
+      ["Expires", recordExpiry(record)],
+      ["Lease holder", holder],
+      ["Lease remaining", holder && age(record.lease_ms)],
+      ["Fencing token", holder && record.lease_token],
+    ];
+    return [details(entries), valueSection("Value", bytes, key)];
   }
-  show(true);
-  at("done").textContent = `${number(tasks)} tasks run again.`;
+
+  return {
+    title: key,
+    async load() {
+      // The key goes in the body, because browsers normalize keys such as ".." out of a path.
+      [record] = (await post(`${resource(namespace, "records")}:get`, { keys: [key] })).records;
+      if (!record) throw new Error(`Record ${key} was not found.`);
+    },
+    render: () => [breadcrumb(link(`Records in ${namespace}`, "records", namespace)), heading(key), record && renderRecord()],
+  };
+}
+
+// ---- Router ----
+
+// By the first segment of the URL fragment: the view, its required segments, and its link in the header.
+const ROUTES = new Map([
+  ["queues", [queueView, 2, "#/"]],
+  ["tasks", [taskView, 2, "#/"]],
+  ["workers", [workersView, 0, "#/workers"]],
+  ["schedules", [schedulesView, 0, "#/schedules"]],
+  ["records", [recordsView, 0, "#/records"]],
+  ["record", [recordView, 2, "#/records"]],
+]);
+
+function currentRoute() {
+  const [, kind, ...segments] = location.hash.split("/");
+  const [createView, required, href] = ROUTES.get(kind) ?? [];
+  try {
+    if (segments.length >= required) return { createView, href, parameters: segments.map(decodeURIComponent) };
+  } catch {
+    // A malformed URL shows the overview.
+  }
+  return { createView: overviewView, href: "#/", parameters: [] };
+}
+
+// Identifies the current navigation. Work for an earlier one stops when it sees another value.
+let currentNavigation;
+// Reloads the current view without waiting for the next poll.
+let refresh = () => {};
+// A failed action stays visible until the next action or navigation, even if polling succeeds.
+let [actionError, loadError] = ["", ""];
+
+function showErrors() {
+  const message = actionError || loadError;
+  if (byId("error").textContent !== message) byId("error").textContent = message;
+}
+
+function clearMessages() {
+  actionError = "";
+  byId("notice").textContent = "";
+  showErrors();
+}
+
+// Wraps an event handler so that its error is shown.
+function action(run) {
+  return async (event) => {
+    event.preventDefault();
+    clearMessages();
+    try {
+      await run(event);
+    } catch (error) {
+      actionError = error.message;
+      showErrors();
+    }
+  };
+}
+
+function mount(view, href, focus) {
+  byId("view").replaceChildren(...h("div", {}, view.render()).childNodes);
+  document.title = `${view.title} · TaskStore`;
+  for (const item of byId("sections").children) item.ariaCurrent = item.getAttribute("href") === href ? "page" : null;
+  const isSamePage = byId("view").dataset.title === view.title;
+  if (focus) byId("title").focus({ preventScroll: isSamePage });
+  if (view.reveal && !isSamePage) byId("view").querySelector(view.reveal)?.scrollIntoView({ block: "nearest" });
+  byId("view").dataset.title = view.title;
+}
+
+// Shows the view for the URL, and polls it until the next navigation.
+async function navigate({ focus }) {
+  const navigation = (currentNavigation = {});
+  const { createView, href, parameters } = currentRoute();
+  const view = createView(...parameters);
+  clearMessages();
+  cursors.clear();
+  for (let isMounted = false; navigation === currentNavigation; isMounted = true) {
+    const requested = new Promise((resolve) => (refresh = resolve));
+    const started = Date.now();
+    let error = "";
+    if (!isMounted || !document.hidden) {
+      error = await view.load().then(() => "", ({ message }) => message);
+      if (navigation !== currentNavigation) return;
+      if (isMounted) patch(byId("view"), h("div", {}, view.render()));
+      else mount(view, href, focus);
+      loadError = error;
+      showErrors();
+    }
+    // Poll an expensive view less often, so that an open tab never keeps the store busy.
+    const delay = error ? REFRESH_MS : Math.min(MINUTE_MS, Math.max(REFRESH_MS, 4 * (Date.now() - started)));
+    await Promise.race([requested, new Promise((resolve) => setTimeout(resolve, delay))]);
+  }
+}
+
+byId("skip").onclick = action(() => byId("main").focus());
+byId("find").onsubmit = action(async () => {
+  const task = await findTask(byId("find-id").value.trim());
+  location.hash = `#/${path("tasks", task.namespace, task.id)}`;
 });
-addEventListener("hashchange", () => show(true));
-show(false);
+byId("sign-in").onsubmit = action(() => {
+  sessionStorage.setItem(TOKEN_KEY, byId("token").value.trim());
+  byId("sign-in").reset();
+  byId("sign-in").hidden = true;
+  lastNamespace = undefined;
+  navigate({ focus: true });
+});
+addEventListener("hashchange", () => navigate({ focus: true }));
+document.addEventListener("visibilitychange", () => refresh());
+navigate({ focus: false });
