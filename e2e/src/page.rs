@@ -1,20 +1,41 @@
-//! Tests the page of a store in a real browser. The tests are `e2e/ui/ui.test.js`.
+//! Drives the web UI in a real browser, for its tests and for the README's screenshot. The scripts are in `e2e/ui`.
 
 use crate::process::{find, program};
 use crate::programs::{self, NODE, harness};
 use crate::{binaries, host};
 use anyhow::{Context, Result, ensure};
+use tokio::process::Command;
+
+const SCREENSHOT: &str = "docs/images/web-ui.png";
 
 pub async fn check() -> Result<()> {
+    let mut test = node(&["--test"]).await?;
+    test.arg(harness().join("ui/ui.test.js"));
+    let status = test.status().await.context("start node")?;
+    ensure!(status.success(), "the web UI tests failed: see above");
+    Ok(())
+}
+
+/// Takes four minutes, because the charts show real traffic. The web UI uses the Inter font if it is installed.
+pub async fn screenshot() -> Result<()> {
+    let mut script = node(&[]).await?;
+    script
+        .arg(harness().join("ui/screenshot.js"))
+        .arg(programs::workspace().join(SCREENSHOT));
+    println!("Simulating four minutes of traffic for {SCREENSHOT}");
+    let status = script.status().await.context("start node")?;
+    ensure!(status.success(), "the screenshot failed: see above");
+    Ok(())
+}
+
+/// Returns a Node.js command with the environment that `e2e/ui/support.js` expects.
+async fn node(flags: &[&str]) -> Result<Command> {
     host::bring(&[("chromium", "chromium"), ("nodejs", "node"), ("npm", "npm")]).await?;
     let libraries = binaries::browser_libraries().await?;
     let store = programs::compile(&[NODE]).await?.join(NODE);
-    let mut test = program("node", ["--test"]);
-    test.arg(harness().join("ui/ui.test.js"))
-        .env("NODE_PATH", libraries)
+    let mut node = program("node", flags);
+    node.env("NODE_PATH", libraries)
         .env("TASKSTORE", store)
         .env("CHROMIUM", find("chromium").context("chromium is missing")?);
-    let status = test.status().await.context("start node")?;
-    ensure!(status.success(), "the page does not work: see above");
-    Ok(())
+    Ok(node)
 }
