@@ -1,0 +1,300 @@
+"""Claims, renews and settles a channel's tasks in the background.
+
+All state belongs to the background event loop. The public methods are safe to call from any thread.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import time
+from collections import deque
+from concurrent.futures import TimeoutError as StillRunningError
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+
+from taskstore.client.records import Create, Settle
+from taskstore.errors import BatchError, StoreError
+from taskstore.protocol.wire import new_id
+from taskstore.task import Complete, Failure, NewTask, Outcome, Release, Task
+from taskstore.v1 import CLAIM_QUEUES_MAX
+from taskstore.worker.prefetch import PrefetchBuffer
+from taskstore.worker.settler import LEASE_LOST_ERRORS, RETRY_SECONDS, Settler
+
+from .runtime import background_loop, background_store
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Coroutine, Iterable
+
+    from .url import StoreUrl
+
+T = TypeVar("T")
+
+log = logging.getLogger("taskstore")
+
+WAIT_SECONDS = 20.0
+"""Long-poll time of a claim."""
+ROTATE_SECONDS = 0.5
+"""Long-poll time when there are more queues than one claim can name, so that claims rotate through them."""
+TASKS_MAX = 100
+"""Batch size without a prefetch limit."""
+POLL_SECONDS = 0.25
+"""How often to check for overdue prefetched tasks."""
+LAST_CLAIM_SECONDS = 3.0
+"""How long a stopping consumer tries to recover the tasks of its last claim."""
+CLOSE_SECONDS = 10.0
+"""How long `close` tries to release tasks. After that, their leases are left to expire."""
+
+
+class Claim(NamedTuple):
+    """An idempotent claim request: a retry returns the same tasks."""
+
+    id: str
+    queues: list[str]
+    tasks_max: int
+
+
+class Consumer:
+    """The tasks of one channel."""
+
+    def __init__(self, address: StoreUrl, worker: str, on_tasks: Callable[[list[Task]], None]) -> None:
+        self._lease = address.lease
+        self._worker = worker[:64]
+        self._on_tasks = on_tasks
+        self._process = os.getpid()
+        self._loop = background_loop()
+        self._store = background_store(address)
+        self._queues: deque[str] = deque()
+        self._limit = 0
+        self._held: dict[str, Task] = {}
+        self._buffer: PrefetchBuffer[Task] = PrefetchBuffer()
+        """Claimed tasks held back by Celery's prefetch limit."""
+        self._releasing: asyncio.Task[None] | None = None
+        self._is_used: Callable[[str], bool] | None = None
+        self._settler = Settler(self._store)
+        self._claiming: asyncio.Task[None] | None = None
+        self._open_claim: Claim | None = None
+        self._heartbeat_task: asyncio.Task[None] | None = None
+        self._has_capacity = asyncio.Event()
+
+    # Called from other threads. These do nothing in a forked process, as the tasks belong to the parent.
+
+    def _run(self, work: Coroutine[Any, Any, T], seconds: float | None = None) -> T | None:
+        if self._process != os.getpid():
+            work.close()
+            return None
+        return asyncio.run_coroutine_threadsafe(work, self._loop).result(seconds)
+
+    def consume(self, queues: Iterable[str]) -> None:
+        """Replace the set of queues to claim from."""
+        self._run(self._consume(list(queues)))
+
+    def limit(self, count: int) -> None:
+        """Limit the number of unacknowledged tasks. 0 means unlimited."""
+        self._limit = count
+        self._call_soon(self._has_capacity.set)
+
+    def take(self, queue: str) -> Task | None:
+        """Claim one task without waiting."""
+        return self._run(self._take(queue))
+
+    def complete(self, tag: str) -> None:
+        """Complete a task without waiting for the store."""
+        self._call_soon(lambda: self._settle(tag, Complete()))
+
+    def discard(self, tag: str, error: str) -> None:
+        """Dead-letter a task without waiting for the store."""
+        self._call_soon(lambda: self._settle(tag, Failure(error, discard=True)))
+
+    def release(self, tag: str) -> None:
+        """Release a task that was never delivered."""
+        self._run(self._release([tag]))
+
+    def replace(self, tag: str, task: NewTask) -> None:
+        """Atomically complete a task and create another in its queue."""
+        self._run(self._replace(tag, task))
+
+    def release_all(self) -> None:
+        """Release all tasks."""
+        self._run(self._release(None))
+
+    def abandon(self, is_used: Callable[[str], bool]) -> None:
+        """Stop claiming, and hold only the tasks whose messages are still in use.
+
+        Celery drops a broken connection but continues its running tasks.
+        """
+        self._is_used = is_used
+        self._call_soon(lambda: asyncio.ensure_future(self._abandon()))
+
+    def close(self) -> None:
+        """Flush pending outcomes, and release all other tasks."""
+        try:
+            self._run(self._close(), CLOSE_SECONDS)
+        except (StoreError, StillRunningError) as error:
+            log.warning(
+                "failed to release tasks; they will be redelivered when their leases expire: %r", error
+            )
+
+    def _call_soon(self, step: Callable[[], object]) -> None:
+        if self._process == os.getpid():
+            self._loop.call_soon_threadsafe(step)
+
+    # Everything below runs on the background event loop.
+
+    async def _consume(self, queues: list[str]) -> None:
+        if self._claiming is not None:
+            self._claiming.cancel()
+            await asyncio.wait({self._claiming})
+            self._claiming = None
+            await self._release_last_claim()
+            await self._release([delivery_tag_of(task) for task in self._buffer.overdue(float("inf"))])
+        self._queues = deque(queues)
+        if queues:
+            self._claiming = asyncio.create_task(self._claim_all())
+
+    async def _release_last_claim(self) -> None:
+        """Release any tasks that the store assigned to the cancelled claim."""
+        claim, self._open_claim = self._open_claim, None
+        if claim is None:
+            return
+        try:
+            tasks = await asyncio.wait_for(self._claim(claim, wait=0), LAST_CLAIM_SECONDS)
+            await self._store.settle([(task, Release()) for task in tasks])
+        except (StoreError, BatchError, asyncio.TimeoutError) as error:
+            log.warning("failed to release the tasks of a cancelled claim: %r", error)
+
+    async def _claim(self, claim: Claim, wait: float) -> list[Task]:
+        return await self._store.claim(
+            claim.queues,
+            claim_id=claim.id,
+            tasks_max=claim.tasks_max,
+            wait=wait,
+            lease=self._lease,
+            worker=self._worker,
+        )
+
+    async def _claim_all(self) -> None:
+        """Keep claiming tasks up to the prefetch limit."""
+        while True:
+            capacity = self._buffer.capacity(self._free())
+            if not capacity:
+                self._has_capacity.clear()
+                await self._has_capacity.wait()
+                continue
+            if self._open_claim is None:
+                self._open_claim = Claim(
+                    new_id(), list(self._queues)[:CLAIM_QUEUES_MAX], min(capacity, TASKS_MAX)
+                )
+            wait = WAIT_SECONDS if len(self._queues) <= CLAIM_QUEUES_MAX else ROTATE_SECONDS
+            claim, sent = self._open_claim, time.monotonic()
+            try:
+                tasks = await self._claim(claim, wait)
+            except StoreError as error:
+                # The retry reuses the claim id, so it recovers tasks from a lost response.
+                log.warning("failed to claim tasks: %s", error)
+                await asyncio.sleep(RETRY_SECONDS)
+                continue
+            self._open_claim = None
+            # The store serves the first queue that has tasks, so rotate for fairness.
+            self._queues.rotate(-1 if wait == WAIT_SECONDS else -CLAIM_QUEUES_MAX)
+            for task in tasks:
+                self._hold(task)
+            self._buffer.add(tasks, claim.tasks_max, sent, self._lease)
+            self._deliver()
+
+    def _free(self) -> int:
+        """Return how many more tasks Celery may receive."""
+        if not self._limit:
+            return TASKS_MAX
+        return self._limit - len(self._held) + len(self._buffer)
+
+    def _deliver(self) -> None:
+        tasks = list(self._buffer.take(self._free()))
+        if tasks:
+            self._on_tasks(tasks)
+        if self._buffer and self._releasing is None:
+            self._releasing = asyncio.create_task(self._release_overdue())
+
+    async def _release_overdue(self) -> None:
+        """Release prefetched tasks that are stuck behind slow ones."""
+        while self._buffer:
+            await asyncio.sleep(POLL_SECONDS)
+            for task in self._buffer.overdue(time.monotonic()):
+                self._settle(delivery_tag_of(task), Release())
+        self._releasing = None
+
+    async def _take(self, queue: str) -> Task | None:
+        tasks = await self._claim(Claim(new_id(), [queue], 1), wait=0)
+        for task in tasks:
+            self._hold(task)
+        return next(iter(tasks), None)
+
+    def _hold(self, task: Task) -> None:
+        self._held[delivery_tag_of(task)] = task
+        if self._heartbeat_task is None:
+            self._heartbeat_task = asyncio.create_task(self._heartbeat())
+
+    def _drop(self, tag: str) -> Task | None:
+        task = self._held.pop(tag, None)
+        if task is not None:
+            self._buffer.ended()
+            self._deliver()
+        if self._buffer.capacity(self._free()):
+            self._has_capacity.set()
+        return task
+
+    async def _heartbeat(self) -> None:
+        """Renew all leases after each third of their duration."""
+        while self._held:
+            await asyncio.sleep(self._lease / 3)
+            if self._is_used is not None:
+                await self._release([tag for tag in self._held if not self._is_used(tag)])
+            held = dict(self._held)
+            try:
+                await self._store.extend_many(list(held.values()), self._lease)
+            except BatchError as error:
+                for (tag, task), result in zip(held.items(), error.results, strict=True):
+                    if isinstance(result, LEASE_LOST_ERRORS) and self._drop(tag):
+                        log.warning("task %s: lease lost; another worker may also run it", task.id)
+            except StoreError as error:
+                log.warning("failed to renew leases: %s", error)
+        self._heartbeat_task = None
+
+    def _settle(self, tag: str, outcome: Outcome) -> None:
+        task = self._drop(tag)
+        if task is None:
+            return
+        self._settler.put(task, outcome)
+
+    async def _release(self, tags: list[str] | None) -> None:
+        for tag in list(self._held) if tags is None else tags:
+            self._settle(tag, Release())
+        await self._settler.flush()
+
+    async def _abandon(self) -> None:
+        await self._consume([])
+        if self._heartbeat_task is not None:
+            await asyncio.wait({self._heartbeat_task})
+        await self._settler.flush()
+        await self._store.close()
+
+    async def _replace(self, tag: str, new: NewTask) -> None:
+        task = self._drop(tag)
+        if task is None:
+            return
+        try:
+            await self._store.write(Settle(task, Complete()), Create(task.queue, new))
+        except LEASE_LOST_ERRORS as error:
+            log.warning("task %s was not requeued because its lease was lost: %s", task.id, error)
+
+    async def _close(self) -> None:
+        await self._consume([])
+        await self._release(None)
+        if self._heartbeat_task is not None:
+            self._heartbeat_task.cancel()
+        await self._store.close()
+
+
+def delivery_tag_of(task: Task) -> str:
+    """Return the delivery tag of a claimed task."""
+    return f"{task.id}#{task.lease_token}"

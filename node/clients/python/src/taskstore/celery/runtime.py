@@ -1,0 +1,97 @@
+"""Per-process clients, the background event loop that renews leases, and record helpers.
+
+A forked process gets its own connections and background thread.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import threading
+from contextlib import contextmanager
+from functools import cache, lru_cache
+from typing import TYPE_CHECKING
+
+from taskstore.client.batching import batches
+from taskstore.client.records import Delete, Position, Put, Record
+from taskstore.client.store import AsyncStore, Store
+from taskstore.errors import StoreError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from .url import StoreUrl
+
+KEYS_MAX = 100
+"""Keys per read, so that even large records fit in one response."""
+
+EFFECTS_MAX = 1_000
+"""Records per transaction."""
+
+
+@cache
+def store(address: StoreUrl) -> Store:
+    """Return the client shared by all threads."""
+    return Store(**dict(address.store), deadline=address.deadline)
+
+
+def background_loop() -> asyncio.AbstractEventLoop:
+    """Return this process's background event loop."""
+    return _background(os.getpid())
+
+
+@lru_cache(maxsize=1)
+def _background(_process: int) -> asyncio.AbstractEventLoop:
+    loop = asyncio.new_event_loop()
+    threading.Thread(target=loop.run_forever, name="taskstore", daemon=True).start()
+    return loop
+
+
+def background_store(address: StoreUrl) -> AsyncStore:
+    """Return a client for the background event loop."""
+    return AsyncStore(**dict(address.store), deadline=address.deadline)
+
+
+@contextmanager
+def ignore_permission_denied() -> Iterator[None]:
+    """Skip the rest of the block if the caller is authenticated but lacks a permission."""
+    try:
+        yield
+    except StoreError as error:
+        if error.reason != "NOT_ALLOWED":
+            raise
+
+
+def values(store: Store, keys: Sequence[str]) -> dict[str, bytes]:
+    """Return the values of the records that exist."""
+    found: dict[str, bytes] = {}
+    for start in range(0, len(keys), KEYS_MAX):
+        response = store.run(store._post("/records:get", {"keys": keys[start : start + KEYS_MAX]}))
+        found |= {record.key: record.value for record in map(Record.read, response["records"])}
+    return found
+
+
+def wait_for_change(store: Store, after: Position, wait: float) -> Position:
+    """Wait up to `wait` seconds for a record to change, and return the next position."""
+    try:
+        return store.changes(after, wait=wait)[1]
+    except StoreError as error:
+        if error.reason != "COMPACTED":
+            raise
+        return store.position(after.prefix)
+
+
+def remove(store: Store, prefix: str) -> list[str]:
+    """Delete all records under a prefix, and return their keys."""
+    keys = [record.key for record in store.records(prefix, limit=None)]
+    for start in range(0, len(keys), EFFECTS_MAX):
+        store.write(*map(Delete, keys[start : start + EFFECTS_MAX]))
+    return keys
+
+
+def expire(store: Store, keys: Sequence[str], seconds: float) -> None:
+    """Set a TTL on the records that exist."""
+    found = list(values(store, keys).items())
+    sizes = [len(key.encode()) + len(value) for key, value in found]
+    for batch in batches(([item] for item in range(len(found))), sizes):
+        store.write(*(Put(*found[item], seconds) for item in batch))

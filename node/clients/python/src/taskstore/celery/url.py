@@ -1,0 +1,72 @@
+"""Parses broker and result backend URLs."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, NamedTuple
+from urllib.parse import parse_qsl, unquote, urlsplit
+
+from taskstore.transport.settings import SETTING_NAMES, Settings
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+SCHEME = "taskstore"
+LEASE_SECONDS = 30.0
+DEADLINE_SECONDS = 30.0
+STORE_OPTIONS = SETTING_NAMES - {"endpoints"}
+DURATION_DEFAULTS = {"lease": LEASE_SECONDS, "deadline": DEADLINE_SECONDS}
+"""In seconds."""
+
+
+class StoreUrl(NamedTuple):
+    """A parsed broker or backend URL, merged with the transport options."""
+
+    store: tuple[tuple[str, Any], ...]
+    """Keyword arguments for `Store`."""
+    lease: float
+    """Lease duration of claimed tasks, in seconds."""
+    deadline: float
+    """How long a call is retried before Celery sees an error, in seconds."""
+
+    @classmethod
+    def read(cls, url: str, options: Mapping[str, Any]) -> StoreUrl:
+        """Parse a URL. Query parameters override transport options of the same name.
+
+        Unknown transport options are ignored, because they may be left over from another broker.
+        """
+        parts = urlsplit(url.removeprefix(f"{SCHEME}+"))
+        if parts.username or parts.password:
+            message = "the URL must not contain a user or password; use token_file or certificate_file"
+            raise ValueError(message)
+        query = dict(parse_qsl(parts.query, keep_blank_values=True))
+        unknown = query.keys() - STORE_OPTIONS - DURATION_DEFAULTS.keys()
+        if unknown:
+            known = ", ".join(sorted(STORE_OPTIONS | DURATION_DEFAULTS.keys()))
+            message = f"the URL has an unknown option {min(unknown)!r}; valid options are {known}"
+            raise ValueError(message)
+        given = {
+            **{name: options[name] for name in options if name in STORE_OPTIONS | DURATION_DEFAULTS.keys()},
+            **query,
+        }
+        durations = {
+            name: _seconds(name, given.pop(name, default)) for name, default in DURATION_DEFAULTS.items()
+        }
+        prefix = "" if parts.scheme == SCHEME else f"{parts.scheme}://"
+        endpoints = tuple(f"{prefix}{host}" for host in parts.netloc.split(",") if host)
+        if endpoints:
+            given["endpoints"] = endpoints
+        if parts.path.strip("/"):
+            given["namespace"] = unquote(parts.path.strip("/"))
+        Settings.find(**given)  # Validate now rather than on first use.
+        return cls(tuple(sorted(given.items())), durations["lease"], durations["deadline"])
+
+
+def _seconds(name: str, value: object) -> float:
+    try:
+        seconds = float(value)  # type: ignore[arg-type]
+    except (TypeError, ValueError):
+        seconds = 0.0
+    if not seconds > 0:
+        message = f"{name} must be a positive number of seconds, but is {value!r}"
+        raise ValueError(message)
+    return seconds

@@ -1,0 +1,120 @@
+"""Queue operations: settings, statistics, pause and delete."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, cast
+from urllib.parse import quote
+
+from taskstore.errors import error_for
+from taskstore.protocol.messages import QueueRules as QueueRules  # noqa: TC001
+from taskstore.protocol.messages import QueueStats as QueueStats  # noqa: TC001
+from taskstore.protocol.wire import to_fields, to_options
+
+from .base import BaseClient, Operation
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from typing_extensions import Unpack
+
+    from taskstore.transport.retry import Flow
+
+STATE_COUNTS = (
+    "pending",
+    "scheduled",
+    "available",
+    "running",
+    "retryable",
+    "completed",
+    "discarded",
+    "cancelled",
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Queue:
+    """A queue with its settings and task counts."""
+
+    name: str
+    paused: bool
+    rules: QueueRules
+    """The queue settings, with durations in seconds."""
+    stats: QueueStats
+
+    @classmethod
+    def read(cls, body: Mapping[str, Any]) -> Queue:
+        """Parse a queue response."""
+        rules = cast("QueueRules", to_options(body["rules"]))
+        return cls(name=body["queue"], paused=body["paused"], rules=rules, stats=body["stats"])
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ListedQueue:
+    """A queue in a listing, without its settings."""
+
+    name: str
+    paused: bool
+    stats: QueueStats
+
+
+class QueueOperations(BaseClient):
+    """Operations on whole queues."""
+
+    @Operation
+    def queue(self, name: str) -> Flow[Queue]:
+        """Return a queue. One that does not exist is reported as empty."""
+        return Queue.read((yield from self._get(f"/queues/{quote(name, safe='')}")))
+
+    @Operation
+    def stats(self, queue: str) -> Flow[QueueStats]:
+        """Return a queue's task counts by state, and its cumulative counters."""
+        return cast("QueueStats", (yield from self._get(f"/queues/{quote(queue, safe='')}/stats")))
+
+    @Operation
+    def queues(self, prefix: str = "", *, limit: int | None = 100) -> Flow[list[ListedQueue]]:
+        """List up to `limit` queues with this name prefix, sorted by name."""
+        found = yield from self._paginate("/queues", {"prefix": prefix}, "queues", limit)
+        return [ListedQueue(name=one["queue"], paused=one["paused"], stats=one["stats"]) for one in found]
+
+    @Operation
+    def set_queue(self, name: str, **rules: Unpack[QueueRules]) -> Flow[Queue]:
+        """Update the given queue settings and keep the others. 0 restores a default.
+
+        `max_length` and `max_bytes` limit the queue's unfinished tasks. A create that would exceed them
+        raises `StoreFullError`.
+        """
+        path = f"/queues/{quote(name, safe='')}"
+        before = (yield from self._get(path))["rules"]
+        return Queue.read((yield from self._put(path, {**before, **to_fields(rules)})))
+
+    @Operation
+    def delete_queue(self, name: str, *, with_tasks: bool = False) -> Flow[None]:
+        """Delete a queue, its settings and its finished tasks. `with_tasks` deletes unfinished tasks too.
+
+        A large queue takes several requests. Raise `StoreError` with the reason `WRONG_STATE` if the queue
+        has unfinished tasks and `with_tasks` is not set, or if the queue stops shrinking.
+        """
+        query = {"with_tasks": "true"} if with_tasks else {}
+        previous = float("inf")
+        while True:
+            queue = yield from self._delete(f"/queues/{quote(name, safe='')}", query)
+            remaining = sum(queue["stats"].get(state, 0) for state in STATE_COUNTS)
+            # The store clears the settings last, so they can outlive the last task.
+            if not (remaining or queue["paused"] or any(queue["rules"].values())):
+                return
+            if remaining >= previous:
+                leftover = f"{remaining} tasks" if remaining else "its settings"
+                detail = f"queue {name} was not deleted: {leftover} remain; stop its producers and try again"
+                raise error_for("WRONG_STATE", detail, {"queue": name})
+            previous = remaining
+
+    @Operation
+    def pause(self, queue: str) -> Flow[Queue]:
+        """Stop delivering a queue's tasks. Running tasks continue, and new ones are accepted."""
+        return Queue.read((yield from self._post(f"/queues/{quote(queue, safe='')}:pause", {})))
+
+    @Operation
+    def resume(self, queue: str) -> Flow[Queue]:
+        """Resume a paused queue."""
+        return Queue.read((yield from self._post(f"/queues/{quote(queue, safe='')}:resume", {})))

@@ -1,0 +1,321 @@
+"""Key-value records, their leases, and transactions over records and tasks."""
+
+from __future__ import annotations
+
+import json
+import time
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
+from urllib.parse import quote
+
+from taskstore.errors import ConflictError, LeaseLostError
+from taskstore.protocol.messages import RecordFields
+from taskstore.protocol.wire import Seconds, deadline_after, encode, milliseconds, new_id, to_base64
+from taskstore.task import NewTask, Outcome, Task
+
+from .base import WAIT_SECONDS_MAX, BaseClient, Operation
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from taskstore.transport.retry import Flow
+
+LEASE_SECONDS = 30.0
+"""The store's default lease duration."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Record(RecordFields):
+    """A key-value record. `holder` is set while it is leased."""
+
+    key: str
+    value: bytes
+    revision: int
+
+    @property
+    def json(self) -> Any:
+        """The value parsed as JSON, or None if it is empty, as it is after `acquire` creates the record."""
+        return json.loads(self.value) if self.value else None
+
+
+class Change(NamedTuple):
+    """A changed record. A deleted one has only its key and revision."""
+
+    record: Record
+    removed: bool
+
+
+class Position(NamedTuple):
+    """A position in the change history of a key prefix."""
+
+    prefix: str
+    revision: int
+    key: str = ""
+
+
+class Written(NamedTuple):
+    """The result of a transaction. If it is not `done`, `found` has the conflicting records."""
+
+    done: bool
+    revision: int
+    added: list[int]
+    """The new value of each `Add`."""
+    found: list[Record]
+
+
+@dataclass(frozen=True)
+class Lease:
+    """A lease on a record. `token` is a fencing token: it increases with every holder."""
+
+    key: str
+    token: int
+
+    @property
+    def body(self) -> dict[str, object]:
+        """The request fields that identify the lease."""
+        return {"key": self.key, "lease_token": str(self.token)}
+
+
+class Unchanged(NamedTuple):
+    """Condition: the record has this revision, or does not exist if it is 0."""
+
+    key: str
+    revision: int
+
+
+class Put(NamedTuple):
+    """Set a value: bytes, or anything else as JSON. The record expires after `ttl`, if given."""
+
+    key: str
+    value: object
+    ttl: Seconds = 0
+
+
+class Delete(NamedTuple):
+    """Delete a record, if it exists."""
+
+    key: str
+
+
+class Add(NamedTuple):
+    """Increment a counter. The transaction fails if the sum would exceed `maximum`."""
+
+    key: str
+    by: int = 1
+    maximum: int | None = None
+    ttl: Seconds = 0
+
+
+class Acquire(NamedTuple):
+    """Acquire a lease on a record. With `drop`, the record is deleted when the lease ends."""
+
+    key: str
+    holder: str = ""
+    lease: Seconds = 0
+    drop: bool = False
+
+
+class Create(NamedTuple):
+    """Create a task."""
+
+    queue: str
+    task: NewTask
+
+
+class Settle(NamedTuple):
+    """Settle a claimed task."""
+
+    task: Task
+    outcome: Outcome
+
+
+Condition: TypeAlias = Unchanged | Lease | Task
+"""An unchanged revision, or a record or task lease that is still held."""
+Effect: TypeAlias = Put | Delete | Add | Acquire | Create | Settle
+
+
+def _condition(condition: Condition) -> dict[str, object]:
+    match condition:
+        case Unchanged(key, revision):
+            return {"record": {"key": key, "revision": str(revision)}}
+        case Lease():
+            return {"lease": condition.body}
+        case Task():
+            return {"lease": condition.lease_body}
+
+
+def _effect(effect: Effect) -> dict[str, object]:
+    match effect:
+        case Put(key, value, ttl):
+            return {"put": {"key": key, "value": to_base64(encode(value)), "ttl_ms": milliseconds(ttl)}}
+        case Delete(key):
+            return {"delete": {"key": key}}
+        case Add(key, by, maximum, ttl):
+            top = None if maximum is None else str(maximum)
+            return {"add": {"key": key, "by": str(by), "max": top, "ttl_ms": milliseconds(ttl)}}
+        case Acquire(key, holder, lease, drop):
+            return {"acquire": {"key": key, "holder": holder, "lease_ms": milliseconds(lease), "drop": drop}}
+        case Create(queue, task):
+            return {"create": {"queue": queue, "task": task.body}}
+        case Settle(task, outcome):
+            return {"settle": outcome.settle(task.lease_body)}
+
+
+class RecordOperations(BaseClient):
+    """Operations on records."""
+
+    @Operation
+    def record(self, key: str) -> Flow[Record | None]:
+        """Return a record, or None if it does not exist."""
+        response = yield from self._post("/records:get", {"keys": [key]})
+        return next(map(Record.read, response["records"]), None)
+
+    @Operation
+    def records(
+        self, prefix: str = "", *, limit: int | None = 100, descending: bool = False
+    ) -> Flow[list[Record]]:
+        """List up to `limit` records with this key prefix, sorted by key."""
+        query: dict[str, object] = {"prefix": prefix, "descending": str(descending).lower()}
+        found = yield from self._paginate("/records", query, "records", limit)
+        return [Record.read(record) for record in found]
+
+    @Operation
+    def write(self, *effects: Effect, when: Sequence[Condition] = (), wait: Seconds = 0) -> Flow[Written]:
+        """Apply all effects atomically, or none if a condition fails or a record has another lease holder.
+
+        `wait` is how long the store may wait for the transaction to become possible.
+        """
+        body = {
+            "request_id": new_id(),
+            "conditions": [_condition(condition) for condition in when],
+            "effects": [_effect(effect) for effect in effects],
+        }
+        response = yield from self._post_traced("/records:write", body, wait=wait)
+        found = [Record.read(record) for record in response["found"]]
+        return Written(
+            response["done"], int(response["revision"]), [int(total) for total in response["added"]], found
+        )
+
+    def _write_one(
+        self, effect: Effect, revision: int | None = None, lease: Lease | None = None, wait: Seconds = 0
+    ) -> Flow[Written]:
+        """Write one record, and raise `ConflictError` if that fails."""
+        key = str(effect[0])
+        when: list[Condition] = [] if revision is None else [Unchanged(key, revision)]
+        when += [lease] if lease else []
+        written = yield from RecordOperations.write(self, effect, when=when, wait=wait)
+        if written.done:
+            return written
+        found = next(iter(written.found), None)
+        if found and found.lease_token and not lease:
+            holder = found.holder or "another holder"
+            raise ConflictError("LEASE_HELD", f"record {key} is leased by {holder}", written.found)
+        if isinstance(effect, Add):
+            detail = f"record {key} would exceed {effect.maximum}"
+        else:
+            detail = f"record {key} has revision {found.revision}" if found else f"there is no record {key}"
+        raise ConflictError("REVISION_MISMATCH", detail, written.found)
+
+    @Operation
+    def put(
+        self,
+        key: str,
+        value: object,
+        *,
+        ttl: Seconds = 0,
+        revision: int | None = None,
+        lease: Lease | None = None,
+    ) -> Flow[int]:
+        """Set a value and return its revision. Raise `ConflictError` if a condition fails.
+
+        `revision` makes it a compare-and-swap; 0 means that the record must not exist. A leased record can
+        only be changed with its `lease`.
+        """
+        return (yield from self._write_one(Put(key, value, ttl), revision, lease)).revision
+
+    @Operation
+    def delete(self, key: str, *, revision: int | None = None, lease: Lease | None = None) -> Flow[None]:
+        """Delete a record, if it exists. Takes the same conditions as `put`."""
+        yield from self._write_one(Delete(key), revision, lease)
+
+    @Operation
+    def add(self, key: str, by: int = 1, *, maximum: int | None = None, ttl: Seconds = 0) -> Flow[int]:
+        """Increment a counter and return its new value. `ttl` starts at the first increment.
+
+        Raise `ConflictError` if the sum would exceed `maximum`.
+        """
+        return (yield from self._write_one(Add(key, by, maximum, ttl))).added[0]
+
+    @Operation
+    def acquire(
+        self,
+        key: str,
+        *,
+        holder: str = "",
+        lease: Seconds = 0,
+        wait: Seconds | None = 0,
+        drop: bool = False,
+    ) -> Flow[Lease]:
+        """Acquire a lease on a record, which need not exist. `lock` also renews and releases it.
+
+        Raise `ConflictError` if the lease is not free within `wait`. None waits forever.
+        """
+        return (yield from self._acquire(key, holder=holder, lease=lease, wait=wait, drop=drop))[0]
+
+    def _acquire(
+        self, key: str, *, holder: str, lease: Seconds, wait: Seconds | None, drop: bool
+    ) -> Flow[tuple[Lease, float]]:
+        """Acquire a lease. Also return the earliest monotonic time at which it can have started."""
+        end = deadline_after(wait)
+        stale_after = (milliseconds(lease) / 1_000 or LEASE_SECONDS) / 3
+        while True:
+            sent_at = time.monotonic()
+            left = max(end - sent_at, 0.0)
+            try:
+                effect = Acquire(key, holder, lease, drop)
+                written = yield from self._write_one(effect, wait=min(left, WAIT_SECONDS_MAX))
+                acquired = Lease(key, written.revision)
+                while time.monotonic() - sent_at > stale_after:
+                    # The lease started at an unknown point in the long poll, so renew it.
+                    sent_at = time.monotonic()
+                    yield from RecordOperations.extend_lease(self, acquired, lease)
+            except LeaseLostError:
+                continue
+            except ConflictError:
+                if left <= WAIT_SECONDS_MAX:
+                    raise
+            else:
+                return acquired, sent_at
+
+    @Operation
+    def extend_lease(
+        self, lease: Lease, length: Seconds = 0, *, deadline: Seconds | None = None
+    ) -> Flow[float]:
+        """Renew a record's lease and return its duration in seconds.
+
+        `deadline` can shorten the client's retry deadline for this call.
+        """
+        body = {"lease_token": str(lease.token), "lease_ms": milliseconds(length)}
+        path = f"/records/{quote(lease.key, safe='')}:extend"
+        response = yield from self._post(path, body, deadline=deadline)
+        return float(response["lease_ms"]) / 1_000
+
+    @Operation
+    def release_lease(self, lease: Lease) -> Flow[None]:
+        """Release a record's lease."""
+        body = {"lease_token": str(lease.token)}
+        yield from self._post(f"/records/{quote(lease.key, safe='')}:release", body)
+
+    @Operation
+    def position(self, prefix: str = "") -> Flow[Position]:
+        """Return the current position for `changes`. Call this before reading the records."""
+        page = yield from self._get("/records", {"prefix": prefix, "page_size": 1})
+        return Position(prefix, int(page["revision"]))
+
+    @Operation
+    def changes(self, after: Position, *, wait: Seconds = 0) -> Flow[tuple[list[Change], Position]]:
+        """Return the changes after a position, and the next position. Long-poll for up to `wait`."""
+        body = {"prefix": after.prefix, "after_revision": str(after.revision), "after_key": after.key}
+        response = yield from self._post("/records:changes", body, wait=wait)
+        changes = [Change(Record.read(one["record"]), one["removed"]) for one in response["changes"]]
+        return changes, Position(after.prefix, int(response["revision"]), response["last_key"])

@@ -1,0 +1,1 @@
+"""Django loads each module here as a command."""

@@ -1,0 +1,75 @@
+"""Runs a Django task in the worker."""
+
+from __future__ import annotations
+
+import json
+import logging
+from traceback import format_exception
+from typing import TYPE_CHECKING, Any
+
+from django.db import close_old_connections
+from django.tasks.base import TaskContext, TaskResultStatus
+from django.tasks.signals import task_finished, task_started
+from django.utils import timezone
+from django.utils.json import normalize_json
+
+from taskstore.task import Failure, Release
+from taskstore.v1 import COMPLETE_RESULT_BYTES_MAX
+
+from .backend import describe_task
+
+if TYPE_CHECKING:
+    from taskstore.task import Task
+
+    from .backend import Backend
+
+log = logging.getLogger("taskstore")
+
+TRACEBACK_CHARACTERS_MAX = 3_500
+"""The store keeps 4,096 bytes, and the end of a traceback is the most useful part."""
+
+
+def run(backend: Backend, worker: str, stored: Task) -> dict[str, Any]:
+    """Run a task's function, and return the result to store."""
+    started = timezone.now()
+    try:
+        result = backend.read(stored)
+    except Exception as error:
+        # Another version of the app may know this task, so dead-letter it for a later retry.
+        message = f"this app cannot read the task: {error!r}"
+        raise Failure(message, discard=True) from error
+    for name, value in {"status": TaskResultStatus.RUNNING, "started_at": started}.items():
+        object.__setattr__(result, name, value)
+    object.__setattr__(result, "last_attempted_at", started)
+    result.worker_ids[-1:] = [worker]
+    task_started.send(sender=type(backend), task_result=result)
+    close_old_connections()
+    try:
+        context = [TaskContext(task_result=result)] if result.task.takes_context else []
+        value = normalize_json(result.task.call(*context, *result.args, **result.kwargs))
+    except Release:  # Not a failure: the task runs again later.
+        raise
+    except BaseException as error:
+        _finish(backend, result, TaskResultStatus.FAILED)
+        if isinstance(error, Failure):
+            raise
+        log.error("task %s failed", stored.id, exc_info=error)
+        kind = type(error)
+        trace = "".join(format_exception(error))[-TRACEBACK_CHARACTERS_MAX:]
+        message = f"{kind.__module__}.{kind.__qualname__}\n{trace}"
+        raise Failure(message) from error
+    finally:
+        close_old_connections()
+    object.__setattr__(result, "_return_value", value)
+    _finish(backend, result, TaskResultStatus.SUCCESSFUL)
+    kept = {**describe_task(result.task), "value": value, "started": started.isoformat(), "worker": worker}
+    arguments = {"args": result.args, "kwargs": result.kwargs}
+    # If both do not fit, keep the return value and drop the arguments.
+    fits = len(json.dumps({**kept, **arguments}).encode()) < COMPLETE_RESULT_BYTES_MAX
+    return {**kept, **(arguments if fits else {"args": [], "kwargs": {}})}
+
+
+def _finish(backend: Backend, result: Any, status: Any) -> None:
+    object.__setattr__(result, "status", status)
+    object.__setattr__(result, "finished_at", timezone.now())
+    task_finished.send(sender=type(backend), task_result=result)

@@ -1,0 +1,136 @@
+"""Tasks, and the outcomes that settle them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
+
+from .protocol.messages import ScheduleOptions as ScheduleOptions
+from .protocol.messages import TaskFields
+from .protocol.messages import TaskOptions as TaskOptions
+from .protocol.tracing import current_trace_fields
+from .protocol.wire import JSON_TYPE, Seconds, encode, milliseconds, new_id, to_base64, to_fields
+from .protocol.wire import FailedAttempt as FailedAttempt
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from typing_extensions import Unpack
+
+ERROR_BYTES_MAX = 4_096
+FINISHED = frozenset({"COMPLETED", "DISCARDED", "CANCELLED"})
+
+
+class NewTask:
+    """A task to create. Its id is generated here, which makes retries idempotent."""
+
+    def __init__(self, payload: object = None, **options: Unpack[TaskOptions]) -> None:
+        data = encode(payload)
+        is_json = not isinstance(payload, bytes | bytearray | memoryview)
+        self.id = options.get("id") or new_id()
+        self.parent = options.get("parent", "")
+        self.has_start = "start" in options
+        self.size = len(data)
+        # Send only the given options, because older stores reject unknown fields.
+        self.body: dict[str, object] = {
+            "content_type": JSON_TYPE if is_json else "",
+            **current_trace_fields(),
+            **to_fields(options),
+            "id": self.id,
+            "payload": to_base64(data),
+        }
+
+
+class Created(NamedTuple):
+    """The result of a create. `existed` is true if the same task already existed."""
+
+    id: str
+    revision: int
+    existed: bool
+
+    @classmethod
+    def read(cls, body: Mapping[str, Any]) -> Created:
+        """Parse a create response."""
+        return cls(body["id"], int(body["revision"]), body["existed"])
+
+
+@dataclass(slots=True, kw_only=True)
+class Task(TaskFields):
+    """A task. Payload and result are present after a claim, or when requested.
+
+    After a claim, `lease` is the time remaining on the lease. A handler may set `progress` (up to 4 KiB) as a
+    checkpoint for the next attempt.
+    """
+
+    id: str
+    queue: str
+    namespace: str = "default"
+    state: str = "RUNNING"
+    cancelled: bool = field(default=False, compare=False)
+    """True once the handler should stop, because the lease is lost or the worker is shutting down."""
+
+    @property
+    def lease_body(self) -> dict[str, object]:
+        """The request fields that identify the lease."""
+        return {"id": self.id, "lease_token": str(self.lease_token)}
+
+    @property
+    def is_finished(self) -> bool:
+        """Whether the task is in a terminal state."""
+        return self.state in FINISHED
+
+
+class Complete:
+    """The task succeeded. The result is a JSON value or bytes, up to 64 KiB."""
+
+    def __init__(self, result: object = None) -> None:
+        self.result = encode(result)
+        self.size = len(self.result)
+
+    def settle(self, lease: dict[str, object]) -> dict[str, object]:
+        """Return this outcome as an item of a settle batch."""
+        return {"complete": {**lease, "result": to_base64(self.result)}}
+
+
+class Failure(Exception):  # noqa: N818
+    """The attempt failed. Any exception fails an attempt; raise this one to control the retry.
+
+    `retry_after` overrides the backoff. `discard` dead-letters the task without further attempts.
+    """
+
+    # Defaults for subclasses that do not call `__init__`.
+    error = ""
+    retry_after: Seconds | None = None
+    discard = False
+
+    def __init__(self, error: str = "", *, retry_after: Seconds | None = None, discard: bool = False) -> None:
+        super().__init__(error)
+        cut = error.encode(errors="backslashreplace")[:ERROR_BYTES_MAX]
+        self.error = cut.decode(errors="ignore")
+        self.size = len(cut)
+        self.retry_after = retry_after
+        self.discard = discard
+        self._wait = None if retry_after is None else milliseconds(retry_after)
+
+    def settle(self, lease: dict[str, object]) -> dict[str, object]:
+        """Return this outcome as an item of a settle batch."""
+        return {"fail": {**lease, "error": self.error, "retry_after_ms": self._wait, "discard": self.discard}}
+
+
+class Release(Exception):  # noqa: N818
+    """Return the task to its queue after `delay`, without using an attempt. A handler may raise it."""
+
+    size = 0
+    delay: Seconds = 0
+
+    def __init__(self, delay: Seconds = 0) -> None:
+        super().__init__(delay)
+        self.delay = delay
+        self._wait = milliseconds(delay) or None
+
+    def settle(self, lease: dict[str, object]) -> dict[str, object]:
+        """Return this outcome as an item of a settle batch."""
+        return {"release": {**lease, "delay_ms": self._wait}}
+
+
+Outcome: TypeAlias = Complete | Failure | Release

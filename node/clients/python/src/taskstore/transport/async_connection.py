@@ -1,0 +1,155 @@
+"""Connections for asyncio."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from typing import TYPE_CHECKING, cast
+from urllib.parse import urlsplit
+
+from .connection import CONNECT_SECONDS, no_response
+from .http1 import ParsedResponse, Parser, encode_request, parse_response
+from .pool import IdlePool
+from .retry import Attempt, NoResponse, Response, TransportFailure
+
+if TYPE_CHECKING:
+    from .settings import Settings
+
+HAPPY_EYEBALLS_SECONDS = 0.25
+"""Delay before the member's next IP address is tried in parallel."""
+
+
+class AsyncConnection(asyncio.Protocol):
+    """A connection that carries one request at a time."""
+
+    idle_since = 0.0
+    _transport: asyncio.Transport
+    _pending: tuple[Parser[ParsedResponse], asyncio.Future[ParsedResponse]] | None = None
+    """The parser and the future of the response in flight."""
+    _reads = 0
+    """Number of reads so far, to detect a stalled response."""
+    _timer: asyncio.TimerHandle | None = None
+
+    @classmethod
+    async def open(cls, attempt: Attempt, settings: Settings) -> AsyncConnection:
+        """Connect to a member."""
+        url = urlsplit(attempt.member)
+        # Certificates rotate, so every connection reloads them.
+        ssl_context = settings.ssl_context() if url.scheme == "https" else None
+        opening = asyncio.get_running_loop().create_connection(
+            cls,
+            url.hostname or "",
+            url.port or 0,
+            ssl=ssl_context,
+            server_hostname=(settings.server_name or url.hostname) if ssl_context else None,
+            happy_eyeballs_delay=HAPPY_EYEBALLS_SECONDS,
+        )
+        seconds = min(CONNECT_SECONDS, attempt.timeout, attempt.end - time.monotonic())
+        try:
+            return (await asyncio.wait_for(opening, seconds))[1]
+        except asyncio.TimeoutError:
+            raise TimeoutError(f"connection to {attempt.member} timed out") from None
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """Keep the transport."""
+        self._transport = cast("asyncio.Transport", transport)
+
+    def data_received(self, data: bytes) -> None:
+        """Feed the parser. Unsolicited bytes close the connection."""
+        self._reads += 1
+        if self._pending is None or self._pending[1].done():
+            self._transport.abort()
+        else:
+            self._read(data)
+
+    def connection_lost(self, error: Exception | None) -> None:
+        """Finish or fail the response in flight."""
+        if isinstance(error, OSError):
+            self._fail(error)
+        else:
+            self._read(b"")
+
+    def _read(self, chunk: bytes) -> None:
+        if self._pending is None or self._pending[1].done():
+            return
+        parser, received = self._pending
+        try:
+            parser.send(chunk)
+        except StopIteration as end:
+            received.set_result(end.value)
+        except OSError as error:
+            received.set_exception(error)
+
+    def _fail(self, error: OSError) -> None:
+        if self._pending is not None and not self._pending[1].done():
+            self._pending[1].set_exception(error)
+
+    async def request(self, attempt: Attempt) -> ParsedResponse:
+        """Send a request and wait for the response."""
+        received: asyncio.Future[ParsedResponse] = asyncio.get_running_loop().create_future()
+        parser = parse_response()
+        next(parser)
+        self._pending = parser, received
+        if self.is_open():
+            self._transport.write(encode_request(attempt))
+            self._check_progress(attempt, before=None)
+        else:
+            self._read(b"")
+        try:
+            return await received
+        finally:
+            self._pending = None
+            if self._timer is not None:
+                self._timer.cancel()
+
+    def _check_progress(self, attempt: Attempt, before: tuple[int, int] | None) -> None:
+        """Time out if no bytes have moved since the last check, or the deadline has passed."""
+        now = self._reads, self._transport.get_write_buffer_size()
+        left = attempt.end - time.monotonic()
+        if now == before or left <= 0:
+            self._fail(TimeoutError("timed out waiting for a response"))
+        else:
+            loop = asyncio.get_running_loop()
+            self._timer = loop.call_later(min(attempt.timeout, left), self._check_progress, attempt, now)
+
+    def is_open(self) -> bool:
+        """Return whether the connection is still open."""
+        return not self._transport.is_closing()
+
+    def close(self) -> None:
+        """Close the connection, failing any request in flight."""
+        self._transport.abort()
+
+
+class AsyncConnections:
+    """The connection pool of one event loop."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, settings: Settings) -> None:
+        self.loop = loop
+        self._settings = settings
+        self._idle: IdlePool[AsyncConnection] = IdlePool()
+
+    async def send(self, attempt: Attempt) -> Response | NoResponse:
+        """Send one attempt, reusing an idle connection if possible."""
+        try:
+            connection = self._idle.take(attempt.member) or await AsyncConnection.open(
+                attempt, self._settings
+            )
+        except OSError as error:
+            return no_response(error, TransportFailure.NOT_SENT)
+        must_close = True
+        try:
+            response, must_close = await connection.request(attempt)
+        except OSError as error:
+            return no_response(error, TransportFailure.LOST)
+        finally:
+            if must_close or "connection" in attempt.headers:
+                connection.close()
+            else:
+                self._idle.keep(attempt.member, connection)
+        return response
+
+    async def close(self) -> None:
+        """Close idle connections now, and the others when their request ends."""
+        self._idle.close()
+        await asyncio.sleep(0)  # The event loop closes the sockets in its next iteration.

@@ -1,0 +1,167 @@
+"""Blocking connections. The deadline covers every step, including DNS and TLS."""
+
+from __future__ import annotations
+
+import select
+import socket
+import ssl
+import threading
+import time
+from contextlib import suppress
+from queue import Empty, SimpleQueue
+from typing import TYPE_CHECKING
+from urllib.parse import urlsplit
+
+from .http1 import ParsedResponse, encode_request, parse_response
+from .pool import IdlePool
+from .retry import Attempt, NoResponse, Response, TransportFailure
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from .settings import Settings
+
+CONNECT_SECONDS = 2.0
+"""Connect timeout for each IP address."""
+READ_BYTES = 64 << 10
+
+
+class Connection:
+    """A connection that carries one request at a time."""
+
+    def __init__(self, sock: socket.socket) -> None:
+        self._socket = sock
+        self._seconds = 0.0
+        self._is_readable = _readable_check(sock)
+        self.close = sock.close
+        self.idle_since = 0.0
+
+    @classmethod
+    def open(cls, attempt: Attempt, settings: Settings) -> Connection:
+        """Connect to the first IP address of the member that accepts."""
+        url = urlsplit(attempt.member)
+        host, port = url.hostname or "", url.port or 0
+        failure = OSError(f"{host} resolves to no address")
+        for address in _resolve(host, port, attempt.end - time.monotonic()):
+            try:
+                sock = socket.create_connection((address, port), min(CONNECT_SECONDS, _step_timeout(attempt)))
+            except OSError as error:
+                failure = error
+                continue
+            try:
+                sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                if url.scheme == "https":
+                    sock.settimeout(min(CONNECT_SECONDS, _step_timeout(attempt)))
+                    # Certificates rotate, so every connection reloads them.
+                    name = settings.server_name or host
+                    sock = settings.ssl_context().wrap_socket(sock, server_hostname=name)
+            except BaseException:
+                sock.close()
+                raise
+            return cls(sock)
+        raise failure
+
+    def is_open(self) -> bool:
+        """Return whether the connection is still open. An idle socket is readable only at EOF."""
+        return not self._is_readable()
+
+    def _set_timeout(self, attempt: Attempt) -> None:
+        seconds = _step_timeout(attempt)
+        if seconds != self._seconds:
+            self._seconds = seconds
+            self._socket.settimeout(seconds)
+
+    def request(self, attempt: Attempt) -> ParsedResponse:
+        """Send a request and wait for the response."""
+        unsent = memoryview(encode_request(attempt))
+        try:
+            while unsent:
+                self._set_timeout(attempt)
+                unsent = unsent[self._socket.send(unsent) :]
+        except TimeoutError:
+            raise
+        except OSError:
+            pass  # A member may reject a request before reading all of it, so look for a response.
+        parser = parse_response()
+        next(parser)
+        while True:
+            self._set_timeout(attempt)
+            try:
+                parser.send(self._socket.recv(READ_BYTES))
+            except StopIteration as end:
+                return end.value  # type: ignore[no-any-return]
+
+
+def _readable_check(sock: socket.socket) -> Callable[[], object]:
+    if not hasattr(select, "poll"):  # Windows has no `poll`. Elsewhere `select` fails on high descriptors.
+        return lambda: select.select([sock], [], [], 0)[0]
+    poll = select.poll()
+    poll.register(sock, select.POLLIN)
+    return lambda: poll.poll(0)
+
+
+class Connections:
+    """The connection pool of one process."""
+
+    def __init__(self, settings: Settings) -> None:
+        self._settings = settings
+        self._idle: IdlePool[Connection] = IdlePool()
+        self.close = self._idle.close
+
+    def send(self, attempt: Attempt) -> Response | NoResponse:
+        """Send one attempt, reusing an idle connection if possible."""
+        try:
+            connection = self._idle.take(attempt.member) or Connection.open(attempt, self._settings)
+        except OSError as error:
+            return no_response(error, TransportFailure.NOT_SENT)
+        must_close = True
+        try:
+            response, must_close = connection.request(attempt)
+        except OSError as error:
+            return no_response(error, TransportFailure.LOST)
+        finally:
+            if must_close or "connection" in attempt.headers:
+                connection.close()
+            else:
+                self._idle.keep(attempt.member, connection)
+        return response
+
+
+def no_response(error: OSError, kind: TransportFailure) -> NoResponse:
+    """Classify a socket error."""
+    if isinstance(error, ssl.SSLError) and not isinstance(
+        error, ssl.SSLEOFError | ssl.SSLZeroReturnError | ssl.SSLSyscallError
+    ):
+        return NoResponse(TransportFailure.TLS, f"TLS failed: {error}")
+    return NoResponse(kind, str(error) or type(error).__name__)
+
+
+def _step_timeout(attempt: Attempt) -> float:
+    left = attempt.end - time.monotonic()
+    if left <= 0:
+        raise TimeoutError("the request timed out")
+    return min(attempt.timeout, left)
+
+
+def _resolve(host: str, port: int, seconds: float) -> list[str]:
+    """Return the IP addresses of a host. `getaddrinfo` has no timeout, so it runs in a thread."""
+    with suppress(socket.gaierror):
+        socket.getaddrinfo(host, port, flags=socket.AI_NUMERICHOST)
+        return [host]
+    results: SimpleQueue[list[str] | OSError] = SimpleQueue()
+
+    def look_up() -> None:
+        try:
+            found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+            results.put([str(address[0]) for *_, address in found])
+        except OSError as error:
+            results.put(error)
+
+    threading.Thread(target=look_up, daemon=True).start()
+    try:
+        response = results.get(timeout=max(seconds, 0))
+    except Empty:
+        raise TimeoutError(f"DNS lookup of {host} timed out") from None
+    if isinstance(response, OSError):
+        raise response
+    return response

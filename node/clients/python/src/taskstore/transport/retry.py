@@ -1,0 +1,268 @@
+"""Retries and failover.
+
+Every request is idempotent: a create by its task id, a claim by its claim id, a settle by its lease token.
+The ids are set before the first attempt, so a request with an unknown outcome can be retried on any member.
+
+The logic does no I/O. Generators yield each attempt or delay and receive the response, so that `Store` and
+`AsyncStore` behave the same.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+import random
+import time
+from collections.abc import Generator, Mapping
+from dataclasses import dataclass
+from enum import Enum, auto
+from typing import Any, NamedTuple, TypeAlias, TypeVar
+from urllib.parse import urlencode
+
+from taskstore.errors import OutcomeUnknownError, StoreError, error_for
+
+from .auth import auth_header
+
+T = TypeVar("T")
+log = logging.getLogger("taskstore")
+to_json = json.JSONEncoder(ensure_ascii=False, allow_nan=False).encode
+
+INCARNATION_HEADER = "taskstore-incarnation"
+ATTEMPT_SECONDS = 5.0
+"""Timeout of one attempt before failing over. Capped at half of the deadline."""
+REQUEST_BYTES_MAX = 8 << 20
+"""The store closes the connection without a response if a request is larger."""
+BACKOFF_SECONDS_MIN = 0.02
+BACKOFF_SECONDS_MAX = 0.5
+WARN_AFTER_SECONDS = 1.0
+"""A request that is still failing after this long logs one warning."""
+
+
+class Request(NamedTuple):
+    """A request to any member.
+
+    `wait` is the long-poll time, and `seconds` an optional shorter deadline, both in seconds.
+    """
+
+    method: str
+    path: str
+    body: Mapping[str, object] | None = None
+    query: Mapping[str, object] | None = None
+    wait: float = 0.0
+    seconds: float = float("inf")
+    mutates: bool = True
+
+    def encode(self, wait: float) -> tuple[str, bytes | None]:
+        """Return the path and body. A retry long-polls only for the remaining time."""
+        wait_ms = {"wait_ms": round(wait * 1_000)} if self.wait else {}
+        if self.body is None:
+            return f"{self.path}?{urlencode({**(self.query or {}), **wait_ms})}", None
+        text = to_json({**self.body, **wait_ms} if wait_ms else self.body)
+        try:
+            return self.path, text.encode()
+        except UnicodeEncodeError as error:
+            found = text[max(error.start - 40, 0) : error.end + 1]
+            message = f"text outside payloads, results and values must be valid UTF-8: {found!r}"
+            raise ValueError(message) from None
+
+
+class Attempt(NamedTuple):
+    """One attempt at a request, addressed to one member."""
+
+    method: str
+    member: str
+    """Base URL of the member."""
+    path: str
+    content: bytes | None
+    headers: dict[str, str]
+    timeout: float
+    """Inactivity timeout in seconds."""
+    end: float
+    """Deadline on the monotonic clock."""
+
+    @property
+    def url(self) -> str:
+        """The full URL."""
+        return self.member + self.path
+
+
+class Response(NamedTuple):
+    """An HTTP response."""
+
+    status: int
+    headers: Mapping[str, str]
+    content: bytes
+
+
+class TransportFailure(Enum):
+    """Why an attempt got no response."""
+
+    NOT_SENT = auto()
+    """Connecting failed, so the request had no effect."""
+    TLS = auto()
+    """TLS failed. The request had no effect, and a retry would fail the same way."""
+    LOST = auto()
+    """The connection broke or timed out, so the outcome is unknown."""
+
+
+@dataclass(frozen=True)
+class NoResponse:
+    """An attempt that got no response."""
+
+    kind: TransportFailure
+    text: str
+
+
+Flow: TypeAlias = Generator[Attempt | float, Response | NoResponse | None, T]
+"""Yields attempts to send and delays in seconds, and returns the result."""
+
+
+class RetryDecision(Enum):
+    """What to do after a failed attempt."""
+
+    FINAL = auto()
+    RETRY = auto()
+    FAIL_OVER = auto()
+
+
+@dataclass(frozen=True)
+class RequestFailure:
+    """A failed attempt."""
+
+    error: StoreError
+    decision: RetryDecision
+    may_have_applied: bool = False
+    retry_after: float = 0.0
+
+    @classmethod
+    def classify(cls, url: str, received: Response | NoResponse | None) -> RequestFailure:
+        """Classify an error response or a transport failure."""
+        if not isinstance(received, Response):
+            no_response = received or NoResponse(TransportFailure.LOST, "no response")
+            error = error_for("UNREACHABLE", f"{url}: {no_response.text}")
+            decision = (
+                RetryDecision.FINAL if no_response.kind is TransportFailure.TLS else RetryDecision.FAIL_OVER
+            )
+            return cls(error, decision, may_have_applied=no_response.kind is TransportFailure.LOST)
+        reason, detail, facts = _parse_problem(received)
+        seconds = received.headers.get("retry-after", "")
+        retry_after = float(seconds) if seconds.isdecimal() else 0.0
+        if not reason:
+            # The response is from a proxy, not from a member.
+            error = error_for("UNREACHABLE", f"{url} returned {received.status}: {detail}")
+            decision = RetryDecision.FAIL_OVER if received.status >= 500 else RetryDecision.FINAL  # noqa: PLR2004
+            return cls(error, decision, may_have_applied=decision is RetryDecision.FAIL_OVER)
+        decision = RetryDecision.FINAL
+        if reason in {"NO_LEADER", "NOT_READY", "WRONG_INCARNATION"}:
+            decision = RetryDecision.FAIL_OVER
+        elif reason == "OUTCOME_UNKNOWN" or (reason == "QUOTA" and retry_after):
+            decision = RetryDecision.RETRY
+        return cls(error_for(reason, detail, facts), decision, reason == "OUTCOME_UNKNOWN", retry_after)
+
+
+def _parse_problem(response: Response) -> tuple[str, str, dict[str, object]]:
+    try:
+        body = json.loads(response.content)
+        standard = ("type", "title", "status", "detail", "reason")
+        facts = {name: value for name, value in body.items() if name not in standard}
+        return body["reason"], body["detail"], facts
+    except (ValueError, KeyError, TypeError, AttributeError):
+        return "", response.content[:200].decode(errors="replace"), {}
+
+
+class Backoff:
+    """Exponential backoff with jitter for one request."""
+
+    def __init__(self, members: int) -> None:
+        # One address may be a load balancer, so allow at least one immediate retry.
+        self.members = self.left = max(members - 1, 1)
+        self.delay = BACKOFF_SECONDS_MIN
+
+    def after(self, failure: RequestFailure) -> float:
+        """Return the next delay. Failing over to an untried member needs none."""
+        if failure.decision is RetryDecision.FAIL_OVER and self.left > 0:
+            self.left -= 1
+            return 0.0
+        self.left = self.members
+        jittered = self.delay * random.uniform(0.5, 1.5)  # noqa: S311
+        self.delay = min(self.delay * 2, BACKOFF_SECONDS_MAX)
+        return max(min(failure.retry_after, BACKOFF_SECONDS_MAX), jittered)
+
+
+class Retrier:
+    """Sends requests to the current member, and fails over to the next one."""
+
+    def __init__(self, urls: tuple[str, ...], seconds: float, token_file: str | None = None) -> None:
+        self._token_file = token_file
+        self._urls = urls
+        self._seconds = seconds
+        # No lock: a race on these numbers is corrected by the next response, while a lock held during a fork
+        # would deadlock the child.
+        self._current = 0
+        self._incarnation = 0
+
+    def send(self, request: Request) -> Flow[Any]:
+        """Retry a request until it succeeds or its deadline passes. Return the parsed JSON."""
+        start = time.monotonic()
+        seconds = min(self._seconds, request.seconds)
+        deadline = start + seconds + request.wait
+        attempt_seconds = min(ATTEMPT_SECONDS, seconds / 2)
+        backoff = Backoff(len(self._urls))
+        may_have_applied = reconnect = has_warned = token_reloaded = False
+        while True:
+            member = self._current
+            now = time.monotonic()
+            wait = max(start + request.wait - now, 0.0)
+            timeout = min(max(deadline - now, 0.001), attempt_seconds + wait)
+            url = self._urls[member]
+            path, content = request.encode(wait)
+            if content and len(content) > REQUEST_BYTES_MAX:
+                detail = f"the request has {len(content)} bytes, but the limit is {REQUEST_BYTES_MAX}"
+                raise error_for("TOO_LARGE", detail)
+            headers = {**self._headers(reconnect), **auth_header(self._token_file, url)}
+            received = yield Attempt(request.method, url, path, content, headers, timeout, deadline)
+            if isinstance(received, Response):
+                self._incarnation = max(self._incarnation, int(received.headers.get(INCARNATION_HEADER, "0")))
+                if received.status < 300:  # noqa: PLR2004
+                    return json.loads(received.content)
+            failure = RequestFailure.classify(url, received)
+            if failure.error.reason == "TOKEN_EXPIRED" and not token_reloaded:
+                # The token file may have been rotated since it was read.
+                token_reloaded = True
+                continue
+            may_have_applied |= request.mutates and failure.may_have_applied
+            reconnect = failure.error.reason in {"NO_LEADER", "NOT_READY"}
+            # A concurrent request may have failed over already.
+            if failure.decision is RetryDecision.FAIL_OVER and self._current == member:
+                self._current = (member + 1) % len(self._urls)
+            pause = backoff.after(failure)
+            now = time.monotonic()
+            if failure.decision is RetryDecision.FINAL or now + pause >= deadline:
+                raise _unknown_outcome(failure) if may_have_applied else failure.error
+            if now - start > WARN_AFTER_SECONDS and not has_warned:
+                log.warning("%s; retrying for %.0f s", failure.error, deadline - now)
+                has_warned = True
+            yield pause
+
+    def _headers(self, reconnect: bool) -> dict[str, str]:  # noqa: FBT001
+        """Return the request headers.
+
+        The incarnation (the cluster's epoch) makes a member from an earlier one reject the request instead of
+        serving stale data. After a member was unavailable, close the connection so that a Service can route
+        the next one elsewhere.
+        """
+        headers = {"content-type": "application/json"}
+        if self._incarnation:
+            headers[INCARNATION_HEADER] = str(self._incarnation)
+        if reconnect:
+            headers["connection"] = "close"
+        return headers
+
+
+def _unknown_outcome(failure: RequestFailure) -> StoreError:
+    """Return the error to raise when an earlier attempt may have taken effect."""
+    error = failure.error
+    if failure.decision is RetryDecision.FINAL and error.reason not in {"DISK_HIGH_WATER", "UNREACHABLE"}:
+        return error
+    text = f"an earlier attempt may have taken effect; last error: {error.detail}"
+    return OutcomeUnknownError("OUTCOME_UNKNOWN", text, error.facts)

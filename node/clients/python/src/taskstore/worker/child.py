@@ -1,0 +1,92 @@
+"""Entry point of a handler process: runs handlers one at a time until the worker exits."""
+
+from __future__ import annotations
+
+import multiprocessing
+import os
+import pickle
+import signal
+import socket
+import threading
+from contextlib import suppress
+from typing import Any
+
+from .executors import Cancelled, run_handler
+
+WORKER_SIGNALS = (signal.SIGINT, signal.SIGTERM)
+"""Signals that may be sent to every process, but that only the worker acts on."""
+HAS_PROCESS_GROUPS = os.name == "posix"
+READY = b"."
+NO_TICKET = b"\0"
+"""Marks a task that runs unconditionally. Prefetched tasks cycle through the tickets 1 to 255."""
+LENGTH_BYTES = 4
+
+
+def serve(tasks: socket.socket, tickets: socket.socket) -> None:
+    """Run incoming tasks. A prefetched task runs only if its ticket is still in the ticket socket.
+
+    The worker revokes tickets by reading them itself, so exactly one side gets each task.
+    """
+
+    def on_signal(number: int, _: object) -> None:
+        if number == signal.SIGTERM and (
+            not HAS_PROCESS_GROUPS or _next_ticket(tickets, socket.MSG_PEEK) == b""
+        ):
+            raise Cancelled(128 + number)
+
+    for number in WORKER_SIGNALS:
+        signal.signal(number, on_signal)
+    if HAS_PROCESS_GROUPS:
+        os.setpgid(0, 0)
+        os.register_at_fork(
+            before=block_signals, after_in_parent=_unblock_signals, after_in_child=_reset_signals
+        )
+        _unblock_signals()
+    threading.Thread(target=_exit_with_parent, daemon=True).start()
+    ticket: bytes | None = None
+    with suppress(ConnectionError), tasks.makefile("rb") as incoming:  # The worker has disconnected.
+        tasks.sendall(READY)
+        while task_ticket := incoming.read(1):
+            handler, task = pickle.load(incoming)  # noqa: S301  The worker wrote it.
+            if task_ticket != NO_TICKET:
+                ticket = ticket or _next_ticket(tickets)
+                if ticket != task_ticket:
+                    continue
+                ticket = None
+            outcome = pickle.dumps(run_handler(handler, task))
+            tasks.sendall(len(outcome).to_bytes(LENGTH_BYTES, "big") + outcome)
+
+
+def _next_ticket(tickets: socket.socket, flags: int = 0) -> bytes | None:
+    """Return the next ticket, None if there is none, or empty bytes once the worker has asked to stop."""
+    try:
+        return tickets.recv(1, flags)
+    except BlockingIOError:
+        return None
+
+
+def block_signals() -> set[signal.Signals]:
+    """Block the worker's signals, and return the previous mask."""
+    return signal.pthread_sigmask(signal.SIG_BLOCK, WORKER_SIGNALS)  # type: ignore[return-value]
+
+
+def _unblock_signals() -> None:
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, WORKER_SIGNALS)
+
+
+def _reset_signals() -> None:
+    """Restore default signal handling in a process that a handler forks.
+
+    Python drops signals that arrive during a fork, so they are blocked until it completes.
+    """
+    for number in WORKER_SIGNALS:
+        signal.signal(number, signal.SIG_DFL)
+    _unblock_signals()
+
+
+def _exit_with_parent() -> None:
+    parent: Any = multiprocessing.parent_process()
+    parent.join()
+    if HAS_PROCESS_GROUPS:
+        os.killpg(0, signal.SIGKILL)
+    os._exit(1)

@@ -1,0 +1,341 @@
+"""Claims tasks, renews their leases while handlers run, and settles them.
+
+The engine has its own thread and event loop, so a blocking handler cannot delay a lease renewal.
+
+```text
+claim ─▶ wait for a slot ──▶ handler runs ─ended────────────▶ settle
+               │                 │  ├─lease lost──▶ cancel ─▶ nothing: another worker gets the task
+               │                 │  └─grace over──▶ cancel ─▶ settle if it ended after all, else release
+               │                 └─ renew after each third of the lease
+               └─ no slot soon ─▶ release
+```
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections import deque
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from taskstore.errors import StoreError
+from taskstore.protocol.wire import new_id
+from taskstore.task import Complete, Outcome, Release, Task
+from taskstore.v1 import CLAIM_TASKS_MAX
+
+from .batcher import TRANSIENT_REASONS, Batcher
+from .prefetch import WAIT_SECONDS, PrefetchBuffer
+from .settler import LEASE_LOST_ERRORS, RETRY_SECONDS, Settler
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Coroutine, Mapping
+    from concurrent.futures import Future
+
+    from taskstore.client.store import AsyncStore
+
+    from .executors import Execution
+    from .weights import QueueWeights
+
+log = logging.getLogger("taskstore")
+
+LAST_CLAIM_SECONDS = 0.25
+"""How long shutdown waits for a claim in flight. One that returns tasks responds sooner."""
+CLEANUP_SECONDS = 2.0
+"""How long cancelled handlers get to clean up."""
+POLL_SECONDS = 0.25
+"""How often to check for overdue prefetched tasks and long-running handlers."""
+SHORT_LEASE_SECONDS = 12 * POLL_SECONDS
+"""Tasks with a shorter lease are supervised from the start."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Options:
+    """Worker options, with durations in seconds."""
+
+    concurrency: int
+    lease: float
+    wait: float
+    grace: float
+    name: str
+    queued: int = 0
+    """Extra tasks queued in the executor, so that it can start the next one without delay."""
+
+
+class ActiveTask(NamedTuple):
+    """A task whose handler has been submitted."""
+
+    task: Task
+    run: Execution
+    progress: str
+    """The task's progress when the handler started."""
+    sent: float
+    """When the claim was sent, on the monotonic clock."""
+    started: float
+
+
+class Engine:
+    """One run of a worker, from start to shutdown."""
+
+    def __init__(
+        self,
+        store: AsyncStore,
+        runs: Mapping[str, Callable[[Task], Execution]],
+        weights: QueueWeights,
+        options: Options,
+        stop: Future[None],
+    ) -> None:
+        self._store = store
+        self._runs = runs
+        self._weights = weights
+        self._options = options
+        self._stop = stop
+        self._settler = Settler(store)
+        self._extends = Batcher(self._extend)
+        self._unsupervised: dict[Future[Outcome], ActiveTask] = {}
+        """Handlers that just started. Most finish before their lease needs renewing."""
+        self._ended: deque[Future[Outcome]] = deque()
+        self._wakeup_pending = False
+        self._background: set[asyncio.Task[None]] = set()
+        self._running = 0
+        """Occupied slots."""
+        self._buffer: PrefetchBuffer[tuple[Task, float]] = PrefetchBuffer()
+        """Each task with the monotonic time at which its claim was sent."""
+        self._has_capacity = asyncio.Event()
+
+    async def run(self) -> None:
+        """Process tasks until stopped, then finish or release the running ones."""
+        self._loop = loop = asyncio.get_running_loop()
+        self._grace_expired: asyncio.Future[None] = loop.create_future()
+        self._fatal_error: asyncio.Future[None] = loop.create_future()
+        claiming = asyncio.create_task(self._claim())
+        maintenance = asyncio.create_task(self._maintain())
+        log.info("worker %s started on queues %s", self._options.name, ", ".join(self._runs))
+        ends = {asyncio.wrap_future(self._stop), claiming, self._fatal_error}
+        ended, _ = await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait({claiming}, timeout=LAST_CLAIM_SECONDS)
+        claiming.cancel()
+        maintenance.cancel()
+        await asyncio.wait({claiming, maintenance})
+        self._release_overdue(float("inf"))
+        self._supervise_all(float("inf"))
+        self._spawn(self._settler.flush())
+        if self._running:
+            log.info(
+                "shutting down; %d running tasks have %.0f s to finish", self._running, self._options.grace
+            )
+        last = time.monotonic() + self._options.grace
+        while self._background and (left := last - time.monotonic()) > 0:
+            await asyncio.wait(self._background, timeout=left)
+        self._grace_expired.set_result(None)
+        self._settler.retry_transient = False
+        while self._background:
+            await asyncio.wait(self._background)
+        await self._store.close()
+        for end in ended:
+            end.result()
+        for end in ends:
+            end.cancel()
+
+    async def _claim(self) -> None:
+        """Keep claiming tasks for the free slots."""
+        claim_id = new_id()
+        while not self._stop.done():
+            capacity = min(self._capacity(), CLAIM_TASKS_MAX)
+            if not capacity:
+                self._has_capacity.clear()
+                await self._has_capacity.wait()
+                continue
+            sent = time.monotonic()
+            try:
+                tasks = await self._store.claim(
+                    self._weights.order(),
+                    claim_id=claim_id,
+                    tasks_max=capacity,
+                    wait=self._options.wait,
+                    lease=self._options.lease,
+                    worker=self._options.name,
+                )
+            except StoreError as error:
+                if error.reason not in TRANSIENT_REASONS:
+                    raise
+                # The retry reuses the claim id, so it recovers tasks from a lost response.
+                log.warning("failed to claim tasks: %s", error)
+                await asyncio.sleep(RETRY_SECONDS)
+                continue
+            claim_id = new_id()
+            self._weights.record(task.queue for task in tasks)
+            lease = min((task.lease for task in tasks), default=0)
+            self._buffer.add([(task, sent) for task in tasks], capacity, sent, lease)
+            self._fill_slots()
+            if not tasks and self._options.wait == 0:
+                await asyncio.sleep(RETRY_SECONDS)
+
+    def _capacity(self) -> int:
+        return self._buffer.capacity(self._options.concurrency - self._running)
+
+    def _fill_slots(self) -> None:
+        for task, sent in self._buffer.take(self._options.concurrency + self._options.queued - self._running):
+            self._running += 1
+            try:
+                self._start_handler(task, sent)
+            except BaseException as error:  # This error stops the worker.
+                self._abort(error)
+
+    def _free_slot(self) -> None:
+        self._running -= 1
+        self._buffer.ended()
+        self._fill_slots()
+        if self._capacity():
+            self._has_capacity.set()
+
+    async def _maintain(self) -> None:
+        while True:
+            await asyncio.sleep(POLL_SECONDS)
+            now = time.monotonic()
+            self._release_overdue(now)
+            self._supervise_all(now - POLL_SECONDS)
+
+    def _release_overdue(self, now: float) -> None:
+        for task, _ in self._buffer.overdue(now):
+            self._settler.put(task, Release())
+
+    def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> None:
+        work = asyncio.create_task(coroutine)
+        self._background.add(work)
+        work.add_done_callback(self._on_task_done)
+
+    def _on_task_done(self, work: asyncio.Task[None]) -> None:
+        self._background.discard(work)
+        error = work.exception()
+        if error is not None:
+            self._abort(error)
+
+    def _abort(self, error: BaseException) -> None:
+        """Stop the worker with this error."""
+        if not self._fatal_error.done():
+            self._fatal_error.set_exception(error)
+
+    def _start_handler(self, task: Task, sent: float) -> None:
+        progress = task.progress
+        work = ActiveTask(task, self._runs[task.queue](task), progress, sent, time.monotonic())
+        if task.lease < SHORT_LEASE_SECONDS:
+            self._spawn(self._supervise(work))
+        else:
+            self._unsupervised[work.run.ended] = work
+            work.run.ended.add_done_callback(self._on_handler_done)
+
+    def _on_handler_done(self, ended: Future[Outcome]) -> None:
+        """Record a finished handler, from its thread. One wakeup of the event loop covers many."""
+        self._ended.append(ended)
+        if not self._wakeup_pending:
+            self._wakeup_pending = True
+            with suppress(RuntimeError):  # The event loop has already closed.
+                self._loop.call_soon_threadsafe(self._settle_finished)
+
+    def _settle_finished(self) -> None:
+        """Settle the tasks that finished before they needed supervision."""
+        self._wakeup_pending = False
+        while self._ended:
+            work = self._unsupervised.pop(self._ended.popleft(), None)
+            if work is None:
+                continue
+            if (
+                work.task.progress != work.progress
+                or work.run.ended.cancelled()
+                or work.run.ended.exception()
+            ):
+                self._spawn(self._supervise(work))
+                continue
+            self._free_slot()
+            self._settler.put(work.task, work.run.ended.result())
+
+    def _supervise_all(self, started: float) -> None:
+        """Start supervising the handlers that have been running since `started`."""
+        for ended, work in list(self._unsupervised.items()):
+            if work.started > started:
+                break
+            del self._unsupervised[ended]
+            self._spawn(self._supervise(work))
+
+    async def _supervise(self, work: ActiveTask) -> None:
+        """Renew a task's lease until its handler finishes, then settle it."""
+        task, run, progress, sent, started = work
+        ended: asyncio.Future[Outcome] = asyncio.wrap_future(run.ended)
+        # Release the task if no thread has picked it up by then.
+        overdue = self._loop.call_later(
+            started + WAIT_SECONDS - time.monotonic(), self._withdraw_overdue, run
+        )
+        lost = asyncio.create_task(self._heartbeat(task, sent, started))
+        try:
+            await _wait_any(ended, lost, self._grace_expired)
+            if not ended.done():
+                task.cancelled = True
+                run.cancel()
+                if lost.done():
+                    log.warning("task %s: lease lost; cancelling its handler", task.id)
+                    await self._hold_slot(work, ended)
+                    return
+                await asyncio.wait({ended}, timeout=CLEANUP_SECONDS)
+        finally:
+            overdue.cancel()
+            lost.cancel()
+            ended.cancel()
+            self._free_slot()
+        outcome = Release() if ended.cancelled() else ended.result()
+        if task.progress != progress and not isinstance(outcome, Complete):
+            # Save the checkpoint for the next attempt. If this fails, it resumes from the previous one.
+            with suppress(StoreError):
+                await self._extends.add(task)
+        await self._settler.settle(task, outcome)
+
+    async def _hold_slot(self, work: ActiveTask, ended: asyncio.Future[Outcome]) -> None:
+        """Keep the slot while a cancelled handler still runs. Abandon one that outlives its timeout."""
+        task = work.task
+        left = max(work.started + task.run_max - time.monotonic(), 0) + CLEANUP_SECONDS
+        if await _wait_any(ended, self._grace_expired, seconds=left if task.run_max else None):
+            return
+        log.error("task %s: its handler is still running after its timeout", task.id)
+        while not work.run.abandon():
+            if await _wait_any(ended, self._grace_expired, seconds=POLL_SECONDS):
+                return
+
+    def _withdraw_overdue(self, run: Execution) -> None:
+        if run.withdraw():
+            self._buffer.reset()
+
+    async def _heartbeat(self, task: Task, sent: float, started: float) -> None:
+        """Renew the lease after each third of its duration, and return once it is lost.
+
+        Time is measured from when the request was sent, so a long-polled claim may be renewed at once.
+        """
+        end = started + task.lease
+        while True:
+            # Align renewals of equal leases, so that one request covers them all.
+            tick = max(task.lease / 12, 0.001)  # The lease can be 0 at the task's timeout.
+            due = (sent + task.lease / 3) // tick * tick
+            await asyncio.sleep(due - time.monotonic())
+            extend_sent = time.monotonic()
+            try:
+                task.lease = await asyncio.wait_for(self._extends.add(task), end - extend_sent)
+            except (*LEASE_LOST_ERRORS, asyncio.TimeoutError):
+                return
+            except StoreError as error:
+                # The lease remains valid until it expires, so keep trying.
+                log.warning("failed to renew the lease of task %s: %s", task.id, error)
+                await asyncio.sleep(min(RETRY_SECONDS, end - time.monotonic()))
+            else:
+                sent, end = extend_sent, extend_sent + task.lease
+
+    async def _extend(self, tasks: list[Task]) -> list[float]:
+        if len(tasks) == 1:
+            return [await self._store.extend(tasks[0], self._options.lease)]
+        return await self._store.extend_many(tasks, self._options.lease)
+
+
+async def _wait_any(*ends: asyncio.Future[Any], seconds: float | None = None) -> bool:
+    """Wait up to `seconds` for any of the futures, and return whether one is done."""
+    done, _ = await asyncio.wait(ends, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
+    return bool(done)
