@@ -1,4 +1,4 @@
-# Three members with a backup each night, kept for a month. Between backups, the log is shipped.
+# Three members with nightly backups, retained for a month, and continuous log shipping.
 apiVersion: taskstore.dev/v1alpha1
 kind: TaskStoreCluster
 metadata:

@@ -1,4 +1,4 @@
-# Three members, spread over zones and nodes as far as possible. The cluster survives the loss of one.
+# Three members, spread across zones and nodes where possible. The cluster tolerates the loss of one.
 apiVersion: taskstore.dev/v1alpha1
 kind: TaskStoreCluster
 metadata:

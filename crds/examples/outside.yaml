@@ -1,4 +1,4 @@
-# Three members that clients outside Kubernetes reach through a load balancer.
+# Three members, exposed to clients outside Kubernetes through a load balancer.
 apiVersion: taskstore.dev/v1alpha1
 kind: TaskStoreCluster
 metadata:
@@ -8,10 +8,10 @@ spec:
   service:
     type: LoadBalancer
     annotations:
-      # Each cloud has its own; this one asks AWS for a network load balancer.
+      # Cloud-specific: this one requests an AWS Network Load Balancer.
       service.beta.kubernetes.io/aws-load-balancer-type: nlb
   tls:
-    # The names that these clients use, so that the certificate is valid for them.
+    # Names that external clients use. They are added to the certificate.
     hostNames:
       - tasks.example.org
   podMetadata:

@@ -1,4 +1,4 @@
-# Takes the cluster `orders` back to its state at noon. It keeps serving until the restored data is ready.
+# Point-in-time restore of the cluster `orders`, in place. It keeps serving until the restored data is ready.
 apiVersion: taskstore.dev/v1alpha1
 kind: TaskStoreRestore
 metadata:

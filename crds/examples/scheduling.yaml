@@ -1,4 +1,4 @@
-# Five members on dedicated nodes. No two members share a node, and they spread evenly over the zones.
+# Five members on dedicated nodes, one per node, spread evenly across zones.
 apiVersion: taskstore.dev/v1alpha1
 kind: TaskStoreCluster
 metadata:
@@ -10,7 +10,7 @@ spec:
     className: fast-local
     accessMode: ReadWriteOncePod
   tls:
-    # cert-manager can fill this Secret, for example. It must hold tls.crt and tls.key.
+    # For example from cert-manager. It must contain tls.crt and tls.key.
     secretName: spread-certificate
   resources:
     requests:
@@ -29,5 +29,5 @@ spec:
         effect: NoSchedule
     priorityClassName: system-cluster-critical
   replacement:
-    # Longer than a reboot of these nodes: their local volumes cannot follow a member to another node.
+    # Longer than a node reboot, because local volumes cannot follow a member to another node.
     after: 15m

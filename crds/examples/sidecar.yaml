@@ -1,4 +1,4 @@
-# Three members, each in a pod with a worker that reaches its member on localhost. Create the ServiceAccount
+# Sidecar mode: three members, each in a pod with a worker that reaches it on localhost. Create the ServiceAccount
 # `mailer` first.
 apiVersion: taskstore.dev/v1alpha1
 kind: TaskStoreCluster
@@ -13,7 +13,7 @@ spec:
       labels:
         team: mail
     spec:
-      # Without this field, the pods run under a ServiceAccount without any rights.
+      # Without this field, the pods use a ServiceAccount that has no permissions.
       serviceAccountName: mailer
       # The worker gets this much time to stop, and the member 15 seconds more.
       terminationGracePeriodSeconds: 60

@@ -1,5 +1,5 @@
-# One member, for trying things out. It keeps acknowledged data on its disk, but survives no failure and has no
-# disruption budget.
+# A single member, for evaluation. Acknowledged data is durable, but the cluster tolerates no failure and has no
+# PodDisruptionBudget.
 apiVersion: taskstore.dev/v1alpha1
 kind: TaskStoreCluster
 metadata:

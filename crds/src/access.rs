@@ -1,52 +1,52 @@
-//! Rules of who may do what in a store. `taskstore dev --access` reads the same from a file.
+//! `spec.access`: authentication and authorization (RBAC). `taskstore dev --access` reads the same format from a file.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Rules of who may do what at the client port. The store refuses what no rule grants.
+/// Authorization (RBAC) on the client port. A request is denied unless a rule allows it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Access {
-    /// The audiences of which the token of a ServiceAccount must have one, at most 8. Default:
-    /// `https://NAME.NAMESPACE.svc` of the cluster. May change. With `template`, another first one replaces the
-    /// pods one at a time, because the token of your containers is for that audience.
+    /// Accepted audiences of ServiceAccount tokens, at most 8. Defaults to the cluster's `https://NAME.NAMESPACE.svc`.
+    /// Mutable. In sidecar mode your containers get a token for the first audience, so changing it triggers a rolling
+    /// update.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8), inner(length(min = 1, max = 253)))]
     pub audiences: Vec<String>,
 
-    /// Secret in the same namespace with tokens of callers, at most 253 characters: each key is a name, and its value a
-    /// token of at least 32 characters. Default none. May change, which restarts the members one at a time; images
-    /// older than this field cannot start with it. Other tokens in the Secret count within three minutes.
+    /// Name of a Secret in the same namespace with static bearer tokens. Each key names a caller, and its value is a
+    /// token of at least 32 characters. Edits to the Secret take effect within three minutes. Images that predate this
+    /// field cannot start with it set. Optional. Mutable: triggers a rolling update.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub tokens_secret_name: Option<String>,
 
-    /// The rules, at most 256. Default none: everything is refused. May change, and counts within seconds.
+    /// Access rules, at most 256. Defaults to none, which denies every request. Mutable: takes effect within seconds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256))]
     pub rules: Vec<AccessRule>,
 
-    /// Any text of 1 to 64 characters, like a date and a reason. With a new one, keys that the API server has replaced
-    /// stop to count at once, and not after 24 hours. Default none. May change.
+    /// Set to a new value, such as a date and a reason, to revoke token signing keys that the API server has rotated
+    /// out. Otherwise they stay trusted for 24 hours. 1 to 64 characters. Optional. Mutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 64))]
     pub revoked: Option<String>,
 }
 
-/// A rule gives rights to callers. With `queues` alone it speaks of no records, and with `keys` alone of no queues.
+/// Grants permissions to subjects. A rule with only `queues` covers no records, and one with only `keys` covers no
+/// queues.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AccessRule {
-    /// The callers, 1 to 64. No default. May change.
+    /// Subjects that the rule applies to, 1 to 64. Required. Mutable.
     #[schemars(length(min = 1, max = 64))]
     pub to: Vec<AccessCaller>,
 
-    /// What they may do: Create, Work, Read, Write and Manage. No default. May change.
+    /// Permissions to grant: Create, Work, Read, Write or Manage. Required. Mutable.
     #[schemars(length(min = 1, max = 5))]
     pub may: Vec<Right>,
 
-    /// Names of queues, 1 to 64. A star at the end stands for any rest. Default: all, unless there are `keys`. May
-    /// change.
+    /// Queue names, 1 to 64. A trailing `*` matches any suffix. Defaults to all queues, unless `keys` is set. Mutable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(min = 1, max = 64),
@@ -57,8 +57,7 @@ pub struct AccessRule {
     )]
     pub queues: Vec<String>,
 
-    /// Keys of records, 1 to 64. A star at the end stands for any rest. Default: all, unless there are `queues`. May
-    /// change.
+    /// Record keys, 1 to 64. A trailing `*` matches any suffix. Defaults to all keys, unless `queues` is set. Mutable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(min = 1, max = 64),
@@ -66,7 +65,7 @@ pub struct AccessRule {
     )]
     pub keys: Vec<String>,
 
-    /// Namespaces of the store, 1 to 64. Default: `default`. May change.
+    /// Store namespaces (not Kubernetes namespaces), 1 to 64. Defaults to `default`. Mutable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(min = 1, max = 64),
@@ -75,33 +74,32 @@ pub struct AccessRule {
     pub namespaces: Vec<String>,
 }
 
-/// A caller: one of `serviceAccount`, `token` and `certificate`.
+/// A subject of an access rule. Set exactly one of `serviceAccount`, `token` and `certificate`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AccessCaller {
-    /// Name of a ServiceAccount, at most 253 characters. No default. May change.
+    /// Name of a ServiceAccount. Optional. Mutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub service_account: Option<String>,
 
-    /// Namespace of the ServiceAccount, at most 63 characters. Default: that of the cluster. May change.
+    /// Namespace of the ServiceAccount. Defaults to the cluster's namespace. Mutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub namespace: Option<String>,
 
-    /// A key of `tokensSecretName`, at most 253 characters. No default. May change.
+    /// Name of a static token: a key in the Secret `tokensSecretName`. Optional. Mutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub token: Option<String>,
 
-    /// Common name in a client certificate of `spec.tls.clientCaSecretName`, at most 253 characters. No default. May
-    /// change.
+    /// Common name of a client certificate (mTLS) signed by a CA in `spec.tls.clientCaSecretName`. Optional. Mutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub certificate: Option<String>,
 }
 
-/// A right that a rule gives. `docs/access.md` says which calls each right covers.
+/// A permission. `docs/access.md` lists the operations that each one covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Right {
     Create,

@@ -1,8 +1,8 @@
-//! TaskStoreBackup: one backup of one cluster, made by hand or by the cluster's schedule.
+//! TaskStoreBackup: one on-demand or scheduled backup of a cluster.
 
 #![allow(
     clippy::duplicated_attributes,
-    reason = "one printcolumn after the other repeats its keys"
+    reason = "every printcolumn repeats the same keys"
 )]
 
 use jiff::Timestamp;
@@ -16,7 +16,7 @@ use crate::destination::{Destination, Lineage};
 use crate::names::MemberId;
 use crate::status::LogId;
 
-/// One backup of a TaskStoreCluster, at the destination that its spec names.
+/// The cluster to back up. Immutable.
 #[derive(CustomResource, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "taskstore.dev",
@@ -29,11 +29,11 @@ use crate::status::LogId;
     status = "TaskStoreBackupStatus",
     derive = "PartialEq",
     annotation("helm.sh/resource-policy", "keep"),
-    doc = "One backup of a TaskStoreCluster, at the destination that its spec names. Deleting the object deletes nothing in the bucket. An object that is created again shows the backup that is already there.",
+    doc = "One backup of a TaskStoreCluster, written to the cluster's backup destination. Deleting this object does not delete the backup. Recreating it under the same name adopts the existing backup.",
     printcolumn(
         name = "Cluster",
         type_ = "string",
-        description = "The TaskStoreCluster that is backed up",
+        description = "The TaskStoreCluster to back up",
         json_path = ".spec.cluster"
     ),
     printcolumn(
@@ -52,7 +52,7 @@ use crate::status::LogId;
     printcolumn(
         name = "Verified",
         type_ = "date",
-        description = "When a drill last proved the backup",
+        description = "When a restore test last verified the backup",
         json_path = ".status.verifiedAt"
     ),
     printcolumn(
@@ -63,22 +63,22 @@ use crate::status::LogId;
     printcolumn(
         name = "Index",
         type_ = "integer",
-        description = "The last log entry in the backup",
+        description = "Index of the last log entry in the backup",
         json_path = ".status.logId.index",
         priority = 1
     ),
     printcolumn(
         name = "Seconds",
         type_ = "integer",
-        description = "How long the backup took",
+        description = "Duration of the backup",
         json_path = ".status.durationSeconds",
         priority = 1
     )
 )]
 #[serde(rename_all = "camelCase")]
 pub struct TaskStoreBackupSpec {
-    /// Name of the TaskStoreCluster in the same namespace to back up; its spec says where the backup goes. At most
-    /// 46 characters. No default. Never changes.
+    /// Name of the TaskStoreCluster to back up, in the same namespace. Its `spec.backup` sets the destination.
+    /// Required. Immutable.
     #[schemars(length(min = 1, max = 46))]
     pub cluster: String,
 }
@@ -91,23 +91,24 @@ pub struct TaskStoreBackupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
 
-    /// Pending, Running, Verifying, Completed or Failed; the last two are final.
+    /// Pending, Running, Verifying, Completed or Failed. The last two are terminal.
     #[serde(default)]
     pub phase: BackupPhase,
 
-    /// What the backup waits for, or why it failed.
+    /// What the backup is waiting for, or why it failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 
-    /// Where the backup is stored, copied from the cluster's spec when the backup began.
+    /// Where the backup is stored, copied from the cluster's spec when the backup started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination: Option<Destination>,
 
-    /// The folder of the bucket that contains the backup, in a subfolder with the name of this object.
+    /// The store that was backed up. The backup is stored under `CLUSTER_ID/INCARNATION`, in a directory named after
+    /// this object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lineage: Option<Lineage>,
 
-    /// The member that wrote the backup.
+    /// ID of the member that wrote the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<MemberId>,
 
@@ -115,7 +116,7 @@ pub struct TaskStoreBackupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_id: Option<LogId>,
 
-    /// The moment whose state the backup contains, by the clock of the member that wrote it.
+    /// Point in time that the backup captures, by the clock of the member that wrote it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub taken_at: Option<Time>,
 
@@ -123,7 +124,7 @@ pub struct TaskStoreBackupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes: Option<i64>,
 
-    /// Progress of the current phase in percent, in steps of ten.
+    /// Progress of the current phase, in steps of 10 percent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 100))]
     pub progress_percent: Option<u8>,
@@ -132,7 +133,7 @@ pub struct TaskStoreBackupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tasks: Option<i64>,
 
-    /// Hash of the state in the backup: equal on every member and after every restore. Absent for encrypted
+    /// Hash of the state in the backup. It is the same on every member and after every restore. Not set for encrypted
     /// backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
@@ -143,37 +144,37 @@ pub struct TaskStoreBackupStatus {
     #[schemars(length(max = 64))]
     pub checksum: Option<String>,
 
-    /// When a member first started the backup. Absent if an earlier object of this name ordered the backup.
+    /// When a member first started the backup. Not set if this object adopted an existing backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Time>,
 
-    /// When a member had read every part back and found the backup complete. Equal to `takenAt` if an earlier object
-    /// of this name ordered the backup.
+    /// When a member finished reading the backup back and found it complete. Equals `takenAt` if this object adopted an
+    /// existing backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completed_at: Option<Time>,
 
-    /// When a drill last proved the backup: by restoring it to the state in its manifest, or by reaching that
-    /// state from an older backup and the log.
+    /// When a restore test last verified the backup, either by restoring it or by reaching the same state from an older
+    /// backup and the log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verified_at: Option<Time>,
 
-    /// Seconds from startedAt to completedAt.
+    /// Seconds from `startedAt` to `completedAt`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub duration_seconds: Option<i64>,
 
-    /// Ready: the backup can be restored. Reconciling: it is being made. Stalled: it has failed.
+    /// Ready: the backup can be restored. Reconciling: it is in progress. Stalled: it failed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }
 
 impl TaskStoreBackupStatus {
-    /// Whether the backup was ordered by an earlier object of this name.
+    /// Whether this object adopted a backup that an earlier object of the same name created.
     pub fn is_found(&self) -> bool {
         self.phase == BackupPhase::Completed && self.started_at.is_none()
     }
 
-    /// Returns the status with the conditions of its phase.
+    /// Derives the conditions from the phase.
     pub fn told(mut self, generation: Option<i64>, now: Timestamp) -> Self {
         let (course, reason, words) = match self.phase {
             BackupPhase::Pending => (
@@ -184,22 +185,22 @@ impl TaskStoreBackupStatus {
             BackupPhase::Running => (
                 Course::UnderWay,
                 Reason::Running,
-                "a member uploads the backup",
+                "a member is uploading the backup",
             ),
             BackupPhase::Verifying => {
-                let words = "a member reads every part of the backup back";
+                let words = "a member is verifying the uploaded backup";
                 (Course::UnderWay, Reason::Verifying, words)
             }
             BackupPhase::Completed if self.is_found() => {
                 let words =
-                    "the backup is in the bucket; an earlier object of this name ordered it";
+                    "adopted the backup that an earlier object of this name created";
                 (Course::Done, Reason::FoundInBucket, words)
             }
             BackupPhase::Completed => {
-                let words = "the backup is in the bucket, and every part was read back";
+                let words = "the backup was uploaded and verified";
                 (Course::Done, Reason::Completed, words)
             }
-            BackupPhase::Failed => (Course::Stalled, Reason::Failed, "the backup was not made"),
+            BackupPhase::Failed => (Course::Stalled, Reason::Failed, "the backup failed"),
         };
         let words = self.message.as_deref().unwrap_or(words);
         let now = Time(now);
@@ -220,9 +221,9 @@ impl TaskStoreBackupStatus {
 pub enum BackupPhase {
     #[default]
     Pending,
-    /// A member uploads the backup.
+    /// A member is uploading the backup.
     Running,
-    /// The member reads every part back.
+    /// The member is reading the backup back.
     Verifying,
     Completed,
     Failed,

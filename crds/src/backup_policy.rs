@@ -1,4 +1,4 @@
-//! `spec.backup` of a TaskStoreCluster: where its backups go, when they are made and how long they stay.
+//! `spec.backup` of a TaskStoreCluster: destination, schedule and retention.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use schemars::JsonSchema;
@@ -7,57 +7,54 @@ use serde::{Deserialize, Serialize};
 use crate::destination::Destination;
 use crate::schedule::{Malformed, Schedule};
 
-/// Where a cluster's backups go, when they are made and how long they stay.
+/// Destination, schedule and retention of a cluster's backups.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupPolicy {
-    /// The bucket for all backups of this cluster, which get a folder of their own. A member checks it before the
-    /// first backup; the condition BackupReady says what is missing.
+    /// Object storage for this cluster's backups, which get their own directory in it. A member checks access before
+    /// the first backup, and the BackupReady condition reports what is missing.
     pub destination: Destination,
 
-    /// When backups are made: minute, hour, day of month, month and day of week, as in cron; at most 128
-    /// characters. The first backup is made at once. After an outage, a single run makes up for all missed ones.
-    /// No run begins while another backup is in progress. Default `0 3 * * *`. May change.
+    /// Backup schedule in cron format: minute, hour, day of month, month, day of week. The first backup starts
+    /// immediately. Runs missed during an outage are coalesced into one, and no run starts while another backup is in
+    /// progress. Defaults to `0 3 * * *`. Mutable.
     #[serde(default = "default_schedule")]
     #[schemars(length(min = 1, max = 128))]
     pub schedule: String,
 
-    /// The IANA time zone of the schedule, like `Europe/Berlin`; at most 64 characters. A local time that the
-    /// clocks skip is left out that day; one that they repeat occurs twice. Default UTC. May change.
+    /// IANA time zone of the schedule, such as `Europe/Berlin`. A local time that daylight saving skips does not run
+    /// that day, and one that it repeats runs twice. Defaults to UTC. Mutable.
     #[serde(default = "default_time_zone")]
     #[schemars(length(min = 1, max = 64))]
     pub time_zone: String,
 
-    /// Suspends the schedule, so that backups are only made by hand. Log shipping continues, and the bucket keeps
-    /// the log since the oldest backup. Default false. May change: once it is false again, a single run makes up
-    /// for the missed ones.
+    /// Suspends scheduled backups. On-demand backups and log shipping continue, and the bucket keeps the log since the
+    /// oldest backup. On resume, one run catches up on the missed ones. Defaults to false. Mutable.
     #[serde(default)]
     pub suspend: bool,
 
-    /// Which of this cluster's backups stay in the bucket; the others are deleted after the next backup. Always
-    /// kept are the newest backup, the last one that a drill restored, those that a restore reads, and a backup at
-    /// which log shipping restarted as long as an older one exists. Default: the newest 14.
+    /// Retention policy. Expired backups are deleted after the next backup. These are always kept: the newest backup,
+    /// the last one verified by a restore test, any that a restore is reading, and one at which log shipping restarted
+    /// while an older backup exists. Defaults to the newest 14.
     #[serde(default)]
     pub keep: Keep,
 
-    /// Ships committed log entries to the bucket every few seconds, so that a disaster loses seconds and a restore
-    /// can go to any moment since the oldest backup. Default true. May change.
+    /// Ships committed log entries to the bucket every few seconds. This cuts the recovery point objective (RPO) to
+    /// seconds and enables point-in-time restore back to the oldest backup. Defaults to true. Mutable.
     #[serde(default = "default_log_shipping")]
     pub log_shipping: bool,
 
-    /// How often a drill restores the newest backup and the log after it. The drill runs in its own pod with the
-    /// members' resources. It joins no cluster and deletes its data afterwards, but needs disk space on its node
-    /// for the whole store, up to `storage.size`. Only a drill sets BackupVerified. Hours, minutes and seconds, 1m
-    /// to 8760h. Default 24h, and once after the first backup. May change.
+    /// Interval between restore tests (drills), from 1m to 8760h. A test restores the newest backup and the log after
+    /// it in a temporary pod with the members' resources, and sets the BackupVerified condition. The pod needs up to
+    /// `storage.size` of disk space on its node. The first test runs after the first backup. Defaults to 24h. Mutable.
     #[serde(default = "default_drill_every")]
     #[schemars(length(min = 1, max = 16))]
     pub drill_every: String,
 
-    /// Bytes per second that a backup may write, and later read back; at least 64Ki. The limit also applies to the
-    /// backup that log shipping starts with, but not to the shipped log, because a disaster loses whatever is not
-    /// shipped yet. A backup should finish before the store writes half of `storage.logBudget`. Otherwise the log
-    /// no longer reaches back to the backup, and another backup is made at full speed. Default none: full speed.
-    /// May change.
+    /// Bandwidth limit for writing a backup and reading it back, in bytes per second, at least 64Ki. It also applies to
+    /// the base backup of log shipping, but not to the shipped log. A backup should finish before the store writes half
+    /// of `storage.logBudget`. Otherwise the log no longer reaches back to it, and another backup is taken at full
+    /// speed. Defaults to unlimited. Mutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes_per_second_max: Option<Quantity>,
 }
@@ -83,16 +80,16 @@ impl Default for BackupPolicy {
     }
 }
 
-/// Which backups stay in the bucket. A backup that exceeds either limit is deleted.
+/// Backup retention. A backup that exceeds either limit is deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Keep {
-    /// Number of newest backups to keep, 1 to 1000. Default 14. May change.
+    /// Number of most recent backups to keep, 1 to 1000. Defaults to 14. Mutable.
     #[serde(default = "default_keep_count")]
     #[schemars(range(min = 1, max = 1000))]
     pub count: i32,
 
-    /// Greatest age of a kept backup in days, 1 to 3650. Default none: any age. May change.
+    /// Maximum age of a backup in days, 1 to 3650. Defaults to unlimited. Mutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 3650))]
     pub days: Option<i32>,

@@ -1,9 +1,9 @@
-//! TaskStoreCluster: what a user asks for. The docs of each field state its default, its bound and whether it may
-//! change.
+//! The TaskStoreCluster spec. Doc comments become the CRD's descriptions, so each states the field's default and
+//! whether it is mutable.
 
 #![allow(
     clippy::duplicated_attributes,
-    reason = "one printcolumn after the other repeats its keys"
+    reason = "every printcolumn repeats the same keys"
 )]
 
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ use crate::service::ClientService;
 use crate::status::TaskStoreClusterStatus;
 use crate::template::{PodTemplate, TemplateMetadata};
 
-/// A replicated task store: durable tasks on a Raft quorum, run by the TaskStore operator.
+/// Desired state of the cluster. A rolling update recreates the pods one at a time, the leader last.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "taskstore.dev",
@@ -37,7 +37,7 @@ use crate::template::{PodTemplate, TemplateMetadata};
     status = "TaskStoreClusterStatus",
     derive = "PartialEq",
     annotation("helm.sh/resource-policy", "keep"),
-    doc = "A replicated task store: durable tasks on a Raft quorum, run by the TaskStore operator.",
+    doc = "A highly available task store, replicated with Raft and managed by the TaskStore operator.",
     scale(
         spec_replicas_path = ".spec.replicas",
         status_replicas_path = ".status.replicas",
@@ -70,13 +70,13 @@ use crate::template::{PodTemplate, TemplateMetadata};
     printcolumn(
         name = "Backup",
         type_ = "date",
-        description = "When the last backup was completed",
+        description = "When the last backup completed",
         json_path = ".status.backup.lastSuccess"
     ),
     printcolumn(
         name = "Operation",
         type_ = "string",
-        description = "The operation in flight",
+        description = "The operation in progress",
         json_path = ".status.operation.kind"
     ),
     printcolumn(
@@ -87,139 +87,132 @@ use crate::template::{PodTemplate, TemplateMetadata};
     printcolumn(
         name = "Recoverable",
         type_ = "date",
-        description = "The latest moment that a restore can go to",
+        description = "Latest point in time that can be restored",
         json_path = ".status.backup.recoverableTo",
         priority = 1
     ),
     printcolumn(
         name = "Verified",
         type_ = "date",
-        description = "When the last successful drill ended",
+        description = "When a restore test last passed",
         json_path = ".status.backup.lastVerified",
         priority = 1
     )
 )]
 #[serde(rename_all = "camelCase")]
 pub struct TaskStoreClusterSpec {
-    /// Number of voting members: 1, 3, 5 or 7. Default 3. May change: new members join as learners and are
-    /// promoted together; `storage.whenScaled` says whether the volume of a removed member is kept. A cluster with
-    /// one replica survives no failure and has no disruption budget.
+    /// Number of voting members: 1, 3, 5 or 7. A single replica tolerates no failure and has no PodDisruptionBudget.
+    /// New members join as learners and are promoted together. `storage.whenScaled` controls what happens to the
+    /// volumes of removed members. Defaults to 3. Mutable.
     #[serde(default = "default_replicas")]
     #[schemars(range(min = 0, max = 7))]
     pub replicas: i32,
 
-    /// Container image of the members, at most 512 characters. Default: the image that the operator was installed
-    /// with. May change: running members get the new image one at a time, the leader last, without a new pod. A
-    /// newer operator with another default image restarts no running member; to upgrade them, name the image here.
+    /// Container image of the members. Defaults to the image configured in the operator. Upgrading the operator does
+    /// not restart running members, so set this field to upgrade them. Mutable: containers are updated in place, one at
+    /// a time, the leader last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     pub image: Option<String>,
 
-    /// The pull policy of the image: Always, IfNotPresent (default) or Never. May change.
+    /// Image pull policy: Always, IfNotPresent or Never. Defaults to IfNotPresent. Mutable.
     #[serde(default)]
     pub image_pull_policy: ImagePullPolicy,
 
-    /// Secrets of the same namespace with credentials for the image's registry, at most 8.
-    /// Default none. May change.
+    /// Secrets in the same namespace with registry credentials, at most 8. Optional. Mutable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     pub image_pull_secrets: Vec<SecretName>,
 
-    /// The volume of each member. Default: 10Gi of the default storage class, never deleted by the operator.
+    /// Persistent volume of each member. Defaults to 10Gi of the default storage class, retained on deletion.
     #[serde(default)]
     pub storage: Storage,
 
-    /// TLS of the client port. Default: certificates of the cluster's own CA. Members and the operator always use
-    /// mutual TLS with that CA among themselves, whatever is set here.
+    /// TLS on the client port. Defaults to a certificate from the cluster's own CA. Traffic between members and from
+    /// the operator always uses mutual TLS with that CA.
     #[serde(default)]
     pub tls: ClientTls,
 
-    /// Rules of who may do what in the store. Default: whoever reaches the client port may do everything. May
-    /// change, and counts within seconds; the condition AccessReady says so. With `template`, the first rules
-    /// replace the pods one at a time, which gives your containers a token, and count after that.
+    /// Authentication and authorization (RBAC). If unset, any client that reaches the client port has full access.
+    /// Changes take effect within seconds, as the AccessReady condition reports. In sidecar mode, enabling it first
+    /// triggers a rolling update that gives your containers a token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access: Option<Access>,
 
-    /// The Service for clients. Default: a ClusterIP, reachable from inside Kubernetes.
+    /// The Service for clients. Defaults to type ClusterIP.
     #[serde(default)]
     pub service: ClientService,
 
-    /// Compute resources of each member. Default: 100m CPU and 512Mi memory requested, no limits. May change: the
-    /// pods of running members are recreated one at a time, the leader last.
+    /// Compute resources of each member. Defaults to requests of 100m CPU and 512Mi memory, with no limits. Mutable:
+    /// triggers a rolling update.
     #[serde(default)]
     pub resources: Resources,
 
-    /// The nodes on which members may run. Default: spread over zones, then nodes, as far as possible. May change:
-    /// the pods of running members are recreated one at a time, the leader last.
+    /// Pod placement. By default members are spread across zones, then nodes, on a best-effort basis. Mutable: triggers
+    /// a rolling update.
     #[serde(default)]
     pub scheduling: Scheduling,
 
-    /// Labels and annotations for all pods of the cluster. Where `template` sets the same key, its value counts.
-    /// Default none.
+    /// Labels and annotations for all pods of the cluster. `template.metadata` takes precedence for the same key.
     #[serde(default, skip_serializing_if = "TemplateMetadata::is_empty")]
     pub pod_metadata: TemplateMetadata,
 
-    /// User and group that members run as. Fixed (default): 65532 for both. Assigned: the pods name none, and the
-    /// namespace's policy assigns them, as on OpenShift. May change: the pods of running members are recreated one
-    /// at a time, the leader last.
+    /// User and group IDs of the members. Fixed runs them as 65532:65532. Assigned leaves the IDs to the namespace's
+    /// policy, as on OpenShift. Defaults to Fixed. Mutable: triggers a rolling update.
     #[serde(default, skip_serializing_if = "UserIds::is_fixed")]
     pub user_ids: UserIds,
 
-    /// The replacement of a lost voter by a new one. Default: after five minutes, and at most one an hour.
+    /// Automatic replacement of failed voters. By default a voter is replaced after five minutes, at most one per hour.
     #[serde(default)]
     pub replacement: Replacement,
 
-    /// A paused cluster is left alone by the operator: once the condition Paused is True, the operator writes
-    /// nothing, not even status. The store keeps serving. Its log is shipped until the member that ships it
-    /// restarts. Default false. May change.
+    /// Pauses reconciliation. Once the Paused condition is True, the operator writes nothing, not even status. The
+    /// store keeps serving, and log shipping continues until the shipping member restarts. Defaults to false. Mutable.
     #[serde(default)]
     pub paused: bool,
 
-    /// A hibernated cluster has no pods, and keeps its volumes. Set back to false, the same members start again
-    /// with all data. An operation in flight is finished first. Default false. May change.
+    /// Deletes all pods and keeps the volumes, after any operation in progress has finished. Set it back to false to
+    /// start the same members with their data. Defaults to false. Mutable.
     #[serde(default)]
     pub hibernated: bool,
 
-    /// A time like `2026-03-01T09:00:00Z`. Setting a later one than before restarts all members, one at a time and
-    /// the leader last: each gets a new pod and keeps its volume. `kubectl taskstore restart` sets the current time.
-    /// Default none. May change: an earlier time, or none, restarts nothing.
+    /// Set to a later timestamp, such as `2026-03-01T09:00:00Z`, to trigger a rolling restart. Each member gets a new
+    /// pod and keeps its volume. `kubectl taskstore restart` sets it to the current time. Optional. Mutable: an earlier
+    /// or removed timestamp restarts nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("pattern" = READABLE_TIME))]
     pub restarted_at: Option<Time>,
 
-    /// Ids of members that must neither serve clients nor lead, at most 6. They stay voters and keep replicating.
-    /// A fenced leader hands over first; at least one voter that may lead must remain. Meanwhile other members are
-    /// neither evicted nor restarted by a rolling change. Default none. May change.
+    /// IDs of members to fence, at most 6. A fenced member neither serves clients nor leads, but still votes and
+    /// replicates. A fenced leader transfers leadership first, so at least one voter must stay unfenced. While a member
+    /// is fenced, the others are neither evicted nor restarted by a rolling update. Optional. Mutable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 6))]
     pub fenced: Vec<MemberId>,
 
-    /// The user's consent to continue after most members are lost for good. Default none. May change.
+    /// Disaster recovery after quorum loss, or from existing volumes.
     #[serde(default)]
     pub recovery: Recovery,
 
-    /// ServiceAccount in the same namespace that the members' pods run as, at most 253 characters: for example one
-    /// with access to a bucket. Its token is not mounted. A ServiceAccount named in `template` takes precedence.
-    /// Default: a ServiceAccount without any rights, created for the cluster. May change: the pods of running
-    /// members are recreated one at a time, the leader last.
+    /// ServiceAccount of the members' pods, for example one with access to the backup bucket. Its token is not mounted.
+    /// A ServiceAccount in `template` takes precedence. Defaults to one that the operator creates without any
+    /// permissions. Mutable: triggers a rolling update.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub service_account_name: Option<String>,
 
-    /// Backups to object storage. Default: none. May change: if `destination` names other Secrets or another
-    /// volume, the pods of running members are recreated one at a time, the leader last.
+    /// Backups to object storage. Disabled if unset. Changing the Secrets or the volume of `destination` triggers a
+    /// rolling update.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupPolicy>,
 
-    /// The pod that each member runs in, together with containers of yours that reach the member on localhost.
-    /// Your containers run once per member and cannot be scaled on their own. Default: none, the member runs
-    /// alone. May change: the pods of running members are recreated one at a time, the leader last.
+    /// Enables sidecar mode: each member runs in this pod template, and your containers reach it on localhost. They run
+    /// once per member and cannot be scaled separately. Changes trigger a rolling update.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<PodTemplate>,
 
-    /// Name of the TaskStoreRestore in the same namespace whose contents the cluster starts with, at most 253
-    /// characters. The TaskStoreRestore sets this field. Default none: the cluster starts empty. Never changes,
-    /// and has no effect once the cluster has started.
+    /// Name of the TaskStoreRestore, in the same namespace, that provides the cluster's initial data. The
+    /// TaskStoreRestore sets this field, and it has no effect after bootstrap. Optional. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub restored_by: Option<String>,
@@ -254,39 +247,38 @@ impl Default for TaskStoreClusterSpec {
     }
 }
 
-/// The volume of each member.
+/// Persistent volume of each member.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Storage {
-    /// Size of each volume. Default 10Gi; at least twice `logBudget` plus 512Mi. May only grow once the store has
-    /// begun: volumes are expanded while their members run if the storage class allows it; otherwise a condition says
-    /// what to do.
+    /// Size of each volume, at least twice `logBudget` plus 512Mi. Defaults to 10Gi. Mutable, but can only grow once
+    /// the store is initialized. Volumes are expanded online if the storage class allows it. Otherwise a condition
+    /// explains what to do.
     #[serde(default = "default_size")]
     pub size: Quantity,
 
-    /// Storage class of the volumes, at most 253 characters. Default: the cluster's default class.
-    /// May change until the store has begun: after that, a volume cannot change its class.
+    /// Storage class of the volumes. Defaults to the default StorageClass. Immutable once the store is initialized.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub class_name: Option<String>,
 
-    /// The access mode of the volumes: ReadWriteOnce (default) or ReadWriteOncePod, with which the API server refuses
-    /// a second pod on the volume. May change until the store has begun.
+    /// Access mode of the volumes: ReadWriteOnce, or ReadWriteOncePod to keep a second pod from using a volume.
+    /// Defaults to ReadWriteOnce. Immutable once the store is initialized.
     #[serde(default)]
     pub access_mode: AccessMode,
 
-    /// Disk space reserved for each member's Raft log when its volume is formatted. Default 1Gi, at least 256Mi.
-    /// May change until the store has begun.
+    /// Disk space reserved for each member's Raft log, at least 256Mi. Defaults to 1Gi. Immutable once the store is
+    /// initialized.
     #[serde(default = "default_log_budget")]
     pub log_budget: Quantity,
 
-    /// The policy for all volumes when the TaskStoreCluster is deleted: Retain (default), so that a new cluster
-    /// of the same name adopts them, or Delete. May change.
+    /// What happens to the PVCs when the TaskStoreCluster is deleted: Retain or Delete. A new cluster of the same name
+    /// adopts retained PVCs. Defaults to Retain. Mutable.
     #[serde(default)]
     pub when_deleted: VolumePolicy,
 
-    /// The policy for the volume of a member that was removed by a scale-in or a replacement: Retain (default) or
-    /// Delete. May change.
+    /// What happens to the PVC of a member that is scaled in or replaced: Retain or Delete. Defaults to Retain.
+    /// Mutable.
     #[serde(default)]
     pub when_scaled: VolumePolicy,
 }
@@ -304,30 +296,27 @@ impl Default for Storage {
     }
 }
 
-/// TLS of the client port, and the replacement of the cluster's own CA on request.
+/// TLS on the client port, and rotation of the cluster's own CA.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClientTls {
-    /// Secret of type kubernetes.io/tls in the same namespace (`tls.crt`, `tls.key`, and `ca.crt` for clients), at
-    /// most 253 characters. cert-manager may fill it. Default: the operator signs the certificate with the
-    /// cluster's own CA and publishes the CA in the ConfigMap `<cluster>-ca`. May change. The Secrets that the
-    /// operator creates for this cluster are not allowed here.
+    /// Name of a `kubernetes.io/tls` Secret in the same namespace, for example from cert-manager, with `tls.crt`,
+    /// `tls.key`, and `ca.crt` for clients. It cannot be a Secret that the operator manages for this cluster. Defaults
+    /// to a certificate signed by the cluster's own CA, which is published in the ConfigMap `NAME-ca`. Mutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub secret_name: Option<String>,
 
-    /// Secret in the same namespace whose `ca.crt` holds the CAs of clients, at most 253 characters: the client
-    /// port serves only clients whose certificate one of them has signed. It may be the Secret of `secretName`,
-    /// and may be renewed: when a CA is removed from it, all connections are closed and clients that are still
-    /// trusted reconnect. Default: every client that reaches the port is served. May change, which restarts the
-    /// members one at a time; images older than this field cannot start with it.
+    /// Enables mutual TLS. Name of a Secret in the same namespace whose `ca.crt` holds the CAs that client certificates
+    /// must be signed by. It can be the same Secret as `secretName`. Removing a CA from it closes all connections, and
+    /// clients that are still trusted reconnect. Images that predate this field cannot start with it set. Optional.
+    /// Mutable: triggers a rolling update.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub client_ca_secret_name: Option<String>,
 
-    /// Further host names and IP addresses that clients use, for example from outside: at most 32. They are added to
-    /// the certificate that the operator signs, not to one of `secretName`. Default none. May change: the certificate
-    /// is renewed, and nothing restarts.
+    /// Additional DNS names and IP addresses (SANs) for the operator-issued certificate, at most 32. They do not apply
+    /// to `secretName`. Optional. Mutable: the certificate is reissued without a restart.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(max = 32),
@@ -338,9 +327,9 @@ pub struct ClientTls {
     )]
     pub host_names: Vec<String>,
 
-    /// Any text of 1 to 64 characters, like a date and a reason. A new text replaces the cluster's own CA, for
-    /// example after its key has leaked. Nothing restarts, and `status.tls.rotated` repeats the text once the old
-    /// CA is no longer trusted. Default none: the operator replaces the CA long before it expires. May change.
+    /// Set to a new value, such as a date and a reason, to rotate the cluster's own CA now, for example after a key
+    /// leak. Nothing restarts. `status.tls.rotated` shows the value once the old CA is no longer trusted. The operator
+    /// also rotates the CA well before it expires. 1 to 64 characters. Optional. Mutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 64))]
     pub rotate: Option<String>,
@@ -350,13 +339,13 @@ pub struct ClientTls {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Resources {
-    /// Resources that the scheduler reserves, at most 16 entries. Default `cpu: 100m, memory: 512Mi`: without
-    /// requests, members would be the first pods that a node short of memory evicts. May change.
+    /// Resource requests, at most 16 entries. Defaults to `cpu: 100m, memory: 512Mi`, so that members are not the first
+    /// pods evicted under memory pressure. Mutable.
     #[serde(default = "default_requests", deserialize_with = "amounts")]
     #[schemars(extend("maxProperties" = 16))]
     pub requests: BTreeMap<String, Quantity>,
 
-    /// Upper limits of a member's resources, at most 16 entries. Default none. May change.
+    /// Resource limits, at most 16 entries. Optional. Mutable.
     #[serde(
         default,
         skip_serializing_if = "BTreeMap::is_empty",
@@ -375,60 +364,57 @@ impl Default for Resources {
     }
 }
 
-/// The nodes on which members may run.
+/// Pod placement.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Scheduling {
-    /// Soft (default): members spread over nodes and zones, and share one only when they must. Required: no two
-    /// members share a node, and a member without a free node stays Pending. If all nodes have a zone label and the
-    /// operator may read nodes, the numbers of members in any two zones also differ by at most one. May change.
+    /// How strictly members are spread. Soft prefers separate nodes and zones. Required never puts two members on one
+    /// node, and leaves a member Pending if no node is free. If all nodes have a zone label and the operator can read
+    /// nodes, Required also limits the skew between zones to one. Defaults to Soft. Mutable.
     #[serde(default)]
     pub spread: Spread,
 
-    /// Labels that a node must have, at most 32. Default none. May change.
+    /// Node selector of the members' pods, at most 32 labels. Optional. Mutable.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 32))]
     pub node_selector: BTreeMap<String, String>,
 
-    /// Taints that members tolerate in addition to not-ready and unreachable, which they always tolerate; at most
-    /// 32. Default none. May change.
+    /// Tolerations of the members' pods, at most 32. The not-ready and unreachable taints are always tolerated.
+    /// Optional. Mutable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     pub tolerations: Vec<Toleration>,
 
-    /// Affinity of the members' pods. Default none. May change.
+    /// Affinity of the members' pods. Optional. Mutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub affinity: Option<Affinity>,
 
-    /// Priority class of the members' pods, at most 253 characters. Default: the cluster's default.
-    /// May change.
+    /// Priority class of the members' pods. Defaults to the global default PriorityClass. Mutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub priority_class_name: Option<String>,
 }
 
-/// The replacement of a lost voter by a new one, which gets a new id and its own volume.
+/// Automatic replacement of a failed voter by a member with a new ID and a new volume.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Replacement {
-    /// The time for which a voter must be lost before it is replaced. A voter is lost when the leader reports it as not
-    /// alive, or when its volume is missing, exchanged, emptied, damaged or labelled retired. Hours, minutes and
-    /// seconds, like `90s` or `1h30m`; 10s to 24h. Default 5m. May change. A voter that comes back in time keeps
-    /// its place.
+    /// How long a voter must be lost before it is replaced, from 10s to 24h, such as `90s` or `1h30m`. A voter is lost
+    /// when the leader reports it down, or when its volume is missing, swapped, empty, corrupt or labelled retired.
+    /// Defaults to 5m. Mutable.
     #[serde(default = "default_after")]
     #[schemars(length(max = 16))]
     pub after: String,
 
-    /// The number of replacements that may begin within an hour, 1 to 10. Default 1. May change. Cancelled replacements
-    /// count too, because each creates a volume.
+    /// Maximum number of replacements started per hour, 1 to 10. Cancelled replacements count, because each one creates
+    /// a volume. Defaults to 1. Mutable.
     #[serde(default = "default_max_per_hour")]
     #[schemars(range(min = 1, max = 10))]
     pub max_per_hour: i32,
 
-    /// The treatment of an evicted voter that cannot start on another node, because its volume is tied to the old
-    /// one. Wait (default): it is replaced only if the node stays away for as long as `after` says. Replace: it
-    /// counts as lost at once. Either way a second voter is evicted only after the first is back or replaced.
-    /// May change.
+    /// What to do with an evicted voter whose volume is bound to the drained node. Wait replaces it only if the node is
+    /// unavailable for longer than `after`. Replace treats it as lost immediately. Either way, no second voter is
+    /// evicted until the first is back or replaced. Defaults to Wait. Mutable.
     #[serde(default)]
     pub on_drain: OnDrain,
 }
@@ -450,39 +436,37 @@ pub enum OnDrain {
     Replace,
 }
 
-/// The way on after a majority is lost. Recovery never starts by itself, because it loses writes that only
-/// lost members had.
+/// Disaster recovery. It never starts automatically, because it loses writes that only the lost members had.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Recovery {
-    /// The nonce of `status.recovery`: continue from the survivor named there, and lose the writes that only the
-    /// lost members have. The nonce becomes void as soon as a majority is back or the set of survivors changes.
-    /// Removing it before the survivor is rewritten cancels the recovery. 1 to 64 characters. Default none.
-    /// May change.
+    /// Set to the code in `status.recovery.nonce` to confirm recovery from quorum loss. The cluster continues from the
+    /// survivor in `status.recovery.source`, and writes that only the lost members had are lost. The code expires when
+    /// quorum returns or the set of survivors changes. Removing it before the survivor's volume is rewritten cancels
+    /// the recovery. Optional. Mutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 64))]
     pub acknowledge: Option<String>,
 
-    /// Ids of members whose pods cannot be confirmed as stopped, because their nodes do not answer: the recovery
-    /// continues without waiting for them. They may still serve clients that reach them, but clients that know the
-    /// new incarnation refuse them. At most 16. Default none. May change.
+    /// IDs of members on unreachable nodes, at most 16. Recovery proceeds without confirming that their pods have
+    /// stopped. They may keep serving clients that can reach them, but clients that have seen the new incarnation
+    /// reject them. Optional. Mutable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub accept_unconfirmed: Vec<MemberId>,
 
-    /// Names of PersistentVolumeClaims in the same namespace whose volumes hold a store: from volume
-    /// snapshots, from a backup tool, or bound again to kept PersistentVolumes. A new cluster begins with the
-    /// one whose log reaches furthest, under a new identity, and keeps the others. At most 7. Default none.
-    /// May change, and has no effect once the store has begun.
+    /// Names of PVCs in the same namespace that hold an existing store, at most 7: restored from volume snapshots or a
+    /// backup tool, or rebound to retained PersistentVolumes. A new cluster starts from the one with the most recent
+    /// log, under a new identity, and retains the others. Optional. Mutable, but ignored once the store is initialized.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 7), inner(length(min = 1, max = 253)))]
     pub from_claims: Vec<String>,
 }
 
-/// The name of a Secret in the cluster's namespace.
+/// Reference to a Secret in the same namespace.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SecretName {
-    /// The name, at most 253 characters. No default. May change.
+    /// Name of the Secret. Required. Mutable.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
 }
@@ -496,7 +480,6 @@ pub enum ImagePullPolicy {
 }
 
 impl ImagePullPolicy {
-    /// Returns the value for a container's `imagePullPolicy`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Always => "Always",
@@ -514,7 +497,6 @@ pub enum AccessMode {
 }
 
 impl AccessMode {
-    /// Returns the value for a claim's `accessModes`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::ReadWriteOnce => "ReadWriteOnce",

@@ -1,23 +1,26 @@
-//! Condition types and reasons. Whenever the operator waits, a condition has one of these reasons, and its message
-//! gives the details. All condition strings are defined here.
+//! Condition types and reasons. Their doc comments are published in `docs/crds.md`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
-/// Longest message, in characters: the CRD refuses longer ones, so [`set`] truncates them.
+/// The CRD rejects longer messages, so [`set`] truncates them.
 pub const MESSAGE_CHARS_MAX: usize = 4096;
 
-/// Defines a closed list of words and their spelling in the API.
+/// Defines an enum whose variant names are its API strings, and whose doc comments are its descriptions.
 macro_rules! words {
-    ($(#[$outer:meta])* $name:ident { $($(#[$inner:meta])* $variant:ident,)* }) => {
+    ($(#[$outer:meta])* $name:ident { $($(#[doc = $doc:literal])+ $variant:ident,)* }) => {
         $(#[$outer])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub enum $name { $($(#[$inner])* $variant,)* }
+        pub enum $name { $($(#[doc = $doc])+ $variant,)* }
 
         impl $name {
             pub const ALL: &'static [Self] = &[$(Self::$variant,)*];
 
             pub fn as_str(self) -> &'static str {
                 match self { $(Self::$variant => stringify!($variant),)* }
+            }
+
+            pub fn description(self) -> &'static str {
+                match self { $(Self::$variant => concat!($($doc),+).trim_start(),)* }
             }
 
             pub fn parse(word: &str) -> Option<Self> {
@@ -34,87 +37,85 @@ macro_rules! words {
 }
 
 words! {
-    /// Type of a condition. `True` is the good value, except for Progressing, Degraded, Paused, Reconciling and
-    /// Stalled.
+    /// `True` is the healthy value, except for Progressing, Degraded, Paused, Reconciling and Stalled.
     ConditionType {
         /// The store serves reads and writes. Absent while `spec.paused` or `spec.hibernated` is set. A TaskStoreBackup
-        /// is Ready when it can be restored, a TaskStoreRestore when its cluster serves.
+        /// is Ready when it can be restored, and a TaskStoreRestore when its cluster is serving.
         Ready,
         /// A quorum of voters is alive and has a leader.
         Quorate,
-        /// The operator is changing something, or is waiting to.
+        /// The operator is making a change, or waiting to make one.
         Progressing,
-        /// The cluster has less redundancy than requested, or needs a person's attention.
+        /// The cluster has less redundancy than requested, or needs manual intervention.
         Degraded,
-        /// The committed configuration is uniform, and no change of it is in progress.
+        /// The committed Raft configuration is not joint, and no membership change is in progress.
         MembershipStable,
-        /// Every certificate exists and is loaded.
+        /// All certificates are issued and loaded.
         TLSReady,
         /// `spec.paused` is set.
         Paused,
-        /// The rules of `spec.access` count. Present only with `spec.access`, and until a store without it is open.
+        /// The rules in `spec.access` are in effect. Present only while `spec.access` is set or being removed.
         AccessReady,
-        /// Backups can be made, and the log is shipped if the spec asks for it. Present only with `spec.backup`.
+        /// Backups can be taken, and log shipping works if enabled. Present only with `spec.backup`.
         BackupReady,
-        /// A recent drill has restored the contents of the bucket.
+        /// A recent restore test passed.
         BackupVerified,
         /// The operator is still working towards the spec. Present only while `True`, as kstatus requires.
         Reconciling,
-        /// The operator cannot continue until a person changes something. Present only while `True`, as kstatus
-        /// requires.
+        /// The operator cannot continue without manual intervention. Present only while `True`, as kstatus requires.
         Stalled,
     }
 }
 
 words! {
-    /// Reason of a condition. New reasons are appended; none is ever renamed.
+    /// Reasons are part of the API: never rename one.
     Reason {
         // Ready.
-        /// Reads and writes are served.
+        /// The store serves reads and writes.
         Serving,
-        /// The store was never initialized.
+        /// The store has not been initialized yet.
         NotInitialized,
-        /// Members are alive, but none of them leads yet.
+        /// Members are up, but no leader is elected yet.
         NoLeader,
         /// There is a leader, but too few pods are Ready for the Service.
         MembersNotReady,
-        /// The spec is refused. Until it is corrected, the members are kept as the last good one asked.
+        /// The spec is invalid. The members keep running with the last valid spec.
         InvalidSpec,
         /// The object is being deleted.
         Deleting,
-        /// `spec.hibernated` is set: no member runs, and every volume is kept.
+        /// `spec.hibernated` is set: no pods run, and all volumes are retained.
         Hibernated,
 
         // Quorate.
-        /// A quorum of voters answers.
+        /// A quorum of voters is reachable.
         QuorumAlive,
-        /// Fewer voters than a quorum answer.
+        /// Too few voters are reachable to form a quorum.
         QuorumLost,
-        /// No member could be asked. Unknown is never treated as dead.
+        /// The operator cannot reach any member. An unknown state is never treated as a failure.
         NotObserved,
 
         // Progressing, while the operator works.
-        /// Nothing to do.
+        /// The cluster matches its spec.
         Settled,
-        /// The first members are created and the store is initialized.
+        /// The first members are being created and initialized.
         Bootstrapping,
-        /// Existing volumes are adopted.
+        /// Existing volumes are being adopted.
         Adopting,
         /// Members are being added.
         ScalingOut,
         /// Members are being removed.
         ScalingIn,
-        /// A member that is lost, or that shares its node with another, is being replaced.
+        /// A member that is lost, or shares a node with another voter, is being replaced.
         Replacing,
-        /// The members' pods are being deleted, because `spec.hibernated` is set.
+        /// The pods are being deleted because `spec.hibernated` is set.
         Hibernating,
-        /// A changed image or pod setting is being applied to running members, one at a time.
+        /// A rolling update is in progress.
         RollingOut,
-        /// The cluster continues from a survivor of a lost majority, as the user has acknowledged.
+        /// A confirmed recovery from quorum loss is in progress.
         Recovering,
-        /// The first volume is being filled from a bucket.
+        /// The first volume is being restored from a backup.
         Restoring,
-        /// An object that was lost or has drifted is being recreated.
+        /// An object that is missing or has drifted is being recreated.
         Healing,
 
         // Progressing, while the operator waits.
@@ -132,79 +133,79 @@ words! {
         WaitingForCatchUp,
         /// A configuration change has not committed yet.
         WaitingForMembership,
-        /// The only voter that can lead is to be fenced: another one must become able to lead first.
+        /// The only voter that can lead is about to be fenced, and no other voter can take over yet.
         WaitingForSuccessor,
-        /// Leadership has not moved to another member yet.
+        /// A leadership transfer has not finished yet.
         WaitingForHandOver,
-        /// The disruption budget's status does not match the current pods yet.
+        /// The PodDisruptionBudget's status does not reflect the current pods yet.
         WaitingForBudget,
-        /// Evictions that were granted before the budget closed have not finished yet.
+        /// Evictions granted before the PodDisruptionBudget was tightened have not finished yet.
         WaitingForEvictions,
-        /// Certificates are not issued yet, or the Secret that the spec names is missing.
+        /// Certificates are not issued yet, or a Secret referenced by the spec is missing.
         WaitingForCertificates,
-        /// The API server refuses a write (quota, missing rights, a terminating namespace).
+        /// The API server rejects a write, for example because of a quota, RBAC or a terminating namespace.
         WaitingForApiServer,
-        /// A lost member gets time to come back before it is replaced.
+        /// A lost member has until `replacement.after` to come back.
         WaitingForReplacement,
-        /// The number of replacements that the spec allows within an hour has been reached.
+        /// `replacement.maxPerHour` has been reached.
         ReplacementLimit,
-        /// The only voter is lost: there is no other voter to replicate from.
+        /// The only voter is lost, so there is nothing to replicate from.
         NothingToReplaceFrom,
-        /// A majority is lost; the user may acknowledge the nonce of `status.recovery`.
+        /// Quorum is lost. Recovery needs the code from `status.recovery.nonce`.
         WaitingForAcknowledgement,
-        /// The TaskStoreRestore that the spec names does not exist yet.
+        /// The TaskStoreRestore in `spec.restoredBy` does not exist yet.
         WaitingForRestore,
-        /// The bucket does not hold what was requested, or its data is damaged.
+        /// The requested backup is missing or corrupt.
         RestoreRefused,
-        /// Volumes have not grown to their new size yet.
+        /// Volume expansion has not finished yet.
         WaitingForVolumes,
-        /// An operation has passed its deadline; the operator keeps trying.
+        /// An operation has passed its deadline. The operator keeps trying.
         OperationOverdue,
-        /// Too few undamaged volumes of the last configuration exist to continue safely.
+        /// Too few intact volumes of the last configuration remain to adopt them safely.
         AdoptionBlocked,
-        /// An object with a name that the operator needs belongs to someone else.
+        /// An object with a name that the operator needs has another owner.
         NameTaken,
-        /// `spec.fenced` names an id that no member has. Nothing waits for it, and nobody is fenced by it.
+        /// `spec.fenced` lists an ID that no member has. It is ignored.
         UnknownMember,
-        /// Nothing waits: something in the spec works only partly on the nodes' version of Kubernetes.
+        /// A setting is only partly supported by the nodes' Kubernetes version. This blocks nothing.
         KubernetesTooOld,
 
         // Degraded.
         /// All voters are alive and caught up.
         AllMembersHealthy,
-        /// The cluster has one replica: it survives no failure, and no disruption budget protects it.
+        /// The cluster has one replica, so it tolerates no failure and has no PodDisruptionBudget.
         SingleReplica,
-        /// A voter does not answer.
+        /// A voter is unreachable.
         MemberDown,
-        /// A voter neither serves clients nor leads, because `spec.fenced` names it.
+        /// A voter is listed in `spec.fenced`.
         MemberFenced,
-        /// A voter lags behind.
+        /// A voter is lagging behind the leader.
         MemberLagging,
-        /// A member refuses its own disk.
+        /// A member found its data corrupt or unusable.
         MemberDamaged,
-        /// A member's image is too old for the feature level that the store runs at.
+        /// A member's image does not support the store's feature level.
         MemberTooOld,
         /// A volume is missing, or is not the one that the member was bound to.
         VolumeLost,
-        /// A volume cannot grow to the size that the spec asks for.
+        /// A volume cannot be expanded to `storage.size`.
         VolumeGrowthRefused,
-        /// A volume is labelled retired while its member still belongs to the store.
+        /// A volume is labelled retired, but its member still belongs to the cluster.
         VolumeRetired,
-        /// A member's pod cannot be scheduled, often because the node of its local volume is drained.
+        /// A member's pod is unschedulable, often because its local volume is on a drained node.
         MemberUnschedulable,
         /// Two voters run on one node.
         VotersShareNode,
-        /// A drain would evict another voter; the eviction waits until the others are back.
+        /// A drain is blocked from evicting another voter until the others are back.
         DrainWaiting,
-        /// A voter's disk is nearly full, so creates are refused.
+        /// A voter's disk is nearly full, so new tasks are rejected.
         DiskHighWater,
 
         // MembershipStable.
-        /// There is one uniform configuration of the requested size.
+        /// There is a single configuration of the requested size.
         Uniform,
-        /// A configuration change is in progress.
+        /// A membership change is in progress.
         Changing,
-        /// Two configurations are in force until a joint change is finished.
+        /// The cluster is in joint consensus between two configurations.
         Joint,
 
         // TLSReady.
@@ -212,77 +213,77 @@ words! {
         CertificatesLoaded,
         /// Certificates are being issued or loaded.
         CertificatesPending,
-        /// The cluster's own CA is being replaced; certificates of the old and of the new CA are accepted.
+        /// The cluster's own CA is being rotated. Certificates from both CAs are accepted.
         RotatingAuthority,
-        /// The Secret that `spec.tls` or `spec.access` names does not exist.
+        /// A Secret referenced by `spec.tls` or `spec.access` does not exist.
         SecretMissing,
-        /// The Secret that `spec.tls` or `spec.access` names does not hold what it should.
+        /// A Secret referenced by `spec.tls` or `spec.access` has invalid contents.
         SecretInvalid,
 
-        // Paused; a Progressing condition that stands still because of the pause has the same reason.
+        // Paused. Progressing also uses PausedBySpec.
         /// `spec.paused` is set.
         PausedBySpec,
         /// `spec.paused` is not set.
         NotPaused,
 
         // BackupReady.
-        /// A member has checked the destination, and the log is shipped if the spec asks for it.
+        /// A member has verified access to the destination, and log shipping works if enabled.
         DestinationAccepted,
         /// No member has checked the destination yet.
         DestinationUnchecked,
-        /// Members lack a right at the destination, or the destination is invalid.
+        /// The destination is invalid, or the members lack a permission on it.
         DestinationRefused,
-        /// The destination does not answer, so its state is unknown.
+        /// The destination is unreachable.
         DestinationUnavailable,
-        /// The log should be shipped, but is not.
+        /// Log shipping is enabled but failing.
         LogNotShipped,
 
         // BackupVerified.
-        /// The last drill restored the contents of the bucket.
+        /// The last restore test passed.
         DrillPassed,
-        /// The last drill could not restore the contents of the bucket.
+        /// The last restore test failed.
         DrillFailed,
-        /// No drill has finished yet.
+        /// No restore test has finished yet.
         NotDrilled,
-        /// The last successful drill is older than twice the time between drills.
+        /// No restore test has passed for twice `backup.drillEvery`.
         DrillOverdue,
 
-        // Ready of a TaskStoreBackup or TaskStoreRestore: its phase. The reason Restoring is listed above.
+        // Ready of a TaskStoreBackup or TaskStoreRestore. Restoring is listed above.
         /// The backup or restore has not started.
         Pending,
-        /// A member uploads the backup.
+        /// A member is uploading the backup.
         Running,
-        /// A member reads every part of the backup back.
+        /// A member is reading the backup back to verify it.
         Verifying,
-        /// The cluster is backed up before it is restored in place.
+        /// A safety backup is being taken before an in-place restore.
         BackingUp,
-        /// The old pods of the cluster are stopped before it is restored in place.
+        /// The old pods are being stopped for an in-place restore.
         Stopping,
-        /// The cluster starts with the restored data.
+        /// The cluster is starting with the restored data.
         Starting,
         /// The backup or restore is complete.
         Completed,
         /// The backup or restore has failed.
         Failed,
-        /// An earlier object of this name ordered the backup, which is still in the bucket. No new one was made.
+        /// The object adopted a backup that an earlier object of the same name created. No new backup was taken.
         FoundInBucket,
 
-        // AccessReady. The reasons SecretMissing and SecretInvalid are listed above.
-        /// The store follows the rules.
+        // AccessReady. SecretMissing and SecretInvalid are listed above.
+        /// The access rules are in effect.
         RulesCount,
-        /// The store is at a feature level without rules of access, so everybody may still do everything.
+        /// The store's feature level does not support authorization yet, so all requests are still allowed.
         RulesTooEarly,
-        /// The rules have a mistake. The last good ones count.
+        /// The access rules are invalid. The last valid rules stay in effect.
         RulesRefused,
-        /// The API server does not show who signs the tokens of ServiceAccounts.
+        /// The API server's signing keys (JWKS) for ServiceAccount tokens cannot be fetched.
         KeysUnread,
-        /// Containers beside members have no token yet, so the store keeps its last rules.
+        /// Containers in sidecar mode have no token yet, so the previous rules stay in effect.
         RulesWaitForPods,
     }
 }
 
 impl Reason {
-    /// Whether the operator cannot continue until a person changes something.
+    /// Whether the operator is stalled until someone intervenes.
     pub fn needs_a_person(self) -> bool {
         matches!(
             self,
@@ -299,7 +300,7 @@ impl Reason {
     }
 }
 
-/// The three values of a condition. The operator reports `Unknown` when it does not know.
+/// The `status` of a condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
     True,
@@ -323,8 +324,8 @@ impl From<bool> for State {
     }
 }
 
-/// Sets a condition. The transition time changes only when the state flips, so an unchanged world gives an
-/// unchanged status.
+/// Sets a condition. The transition time changes only when the state does, so that reconciling an unchanged cluster
+/// produces an identical status.
 pub fn set(
     conditions: &mut Vec<Condition>,
     kind: ConditionType,
@@ -354,7 +355,7 @@ pub fn set(
             *known = wanted;
         }
         None => {
-            // A condition that comes back gets its old place, so that the same state is always written the same way.
+            // Keep conditions sorted by type, so that equal states serialize identically.
             let is_later = |known: &Condition| {
                 ConditionType::parse(&known.type_).is_some_and(|known| known > kind)
             };
@@ -364,8 +365,7 @@ pub fn set(
     }
 }
 
-/// Progress of an object as kstatus defines it. Flux, Helm, Argo CD and other tools read it without knowing our
-/// conditions.
+/// Progress as kstatus defines it, which Flux, Helm and Argo CD understand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Course {
     UnderWay,
@@ -373,7 +373,7 @@ pub enum Course {
     Done,
 }
 
-/// Sets the conditions Reconciling and Stalled according to the progress of an object.
+/// Sets the Reconciling and Stalled conditions.
 pub fn set_course(
     conditions: &mut Vec<Condition>,
     course: Course,
@@ -402,7 +402,7 @@ pub fn set_course(
     }
 }
 
-/// Sets all conditions of a TaskStoreBackup or TaskStoreRestore, which is carried out only once.
+/// Sets Ready, Reconciling and Stalled on a TaskStoreBackup or TaskStoreRestore.
 pub fn set_order(
     conditions: &mut Vec<Condition>,
     course: Course,
@@ -424,7 +424,6 @@ pub fn set_order(
     set_course(conditions, course, reason, message, generation, now);
 }
 
-/// Removes a condition that does not apply now.
 pub fn remove(conditions: &mut Vec<Condition>, kind: ConditionType) {
     conditions.retain(|known| known.type_ != kind.as_str());
 }
@@ -437,7 +436,6 @@ pub fn shortened(mut message: String) -> String {
     message
 }
 
-/// Returns the condition of a type, if it was ever set.
 pub fn get(conditions: &[Condition], kind: ConditionType) -> Option<&Condition> {
     conditions.iter().find(|known| known.type_ == kind.as_str())
 }

@@ -1,10 +1,9 @@
-//! Parses durations as people write them: hours, minutes and seconds, like `90s`, `5m` or `1h30m`.
+//! Parses durations such as `90s`, `5m` and `1h30m`.
 
-/// Matches every text that [`seconds`] can parse, and also the empty text.
+/// Matches everything that [`seconds`] accepts, and the empty string.
 pub const PATTERN: &str = "^([0-9]{1,5}h)?([0-9]{1,5}m)?([0-9]{1,5}s)?$";
 const DIGITS_MAX: usize = 5;
 
-/// Returns the duration in whole seconds; none if the text is not a duration.
 pub fn seconds(text: &str) -> Option<u64> {
     let mut rest = text;
     let mut sum = None;

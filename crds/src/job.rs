@@ -1,4 +1,4 @@
-//! The jobs that take several passes. Each is an enum of steps, and each step holds what it needs.
+//! Operations that span several reconciles. Each is an enum of steps, and each step carries its data.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -14,19 +14,19 @@ pub enum Job {
     ScaleIn(LeaveStep),
     /// Replaces this voter, which is lost or shares its node with another one.
     Replace(MemberId, JoinStep),
-    /// Applies a changed image or pod setting to running members, one at a time.
+    /// A rolling update.
     Rollout(RolloutStep),
-    /// Continues from one survivor of a lost majority, as the only voter of a new incarnation.
+    /// Recovers from quorum loss: one survivor becomes the only voter of a new incarnation.
     Recover(RecoverStep),
-    /// Continues from a volume that came back under another claim.
+    /// Recovers from a volume in `spec.recovery.fromClaims`.
     RecoverClaims(ClaimsStep),
-    /// Starts from the contents of a bucket, with the only voter of a new incarnation.
+    /// Restores a backup into the only voter of a new incarnation.
     Restore(RestoreStep),
-    /// Takes a store back to the contents of a bucket. The store serves until its new voter is ready.
+    /// Restores a backup into a running store, which keeps serving until the new voter is ready.
     RestoreInPlace(InPlaceStep),
 }
 
-/// Defines enums of steps, and stores each step under the `Step` of the same name.
+/// Defines step enums. Each variant is stored as the [`Step`] of the same name.
 macro_rules! steps {
     ($(
         $(#[$about:meta])*
@@ -64,7 +64,7 @@ steps! {
         Inspect(found: Vec<MemberId>),
         Start(chosen: Vec<MemberId>),
     }
-    /// The steps of new members, which have no ids until these are reserved.
+    /// New members have no IDs until `Reserve` completes.
     JoinStep {
         Reserve,
         CreateMembers(new: Vec<MemberId>),
@@ -80,7 +80,7 @@ steps! {
         Remove(old: Vec<MemberId>),
         Retire(old: Vec<MemberId>),
     }
-    /// The steps of the member whose turn it is.
+    /// The steps repeat for each member.
     RolloutStep {
         CloseBudget(member: MemberId),
         HandOver(member: MemberId),
@@ -108,22 +108,22 @@ steps! {
     }
 }
 
-/// The only voter of a new incarnation, and the member whose volume it takes.
+/// The only voter of a new incarnation, and the member whose volume it takes over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Heir {
     pub new: MemberId,
     pub source: MemberId,
 }
 
-/// The member that fills its volume from a bucket.
+/// The member that restores a backup onto its volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct First {
     pub new: MemberId,
-    /// The member that has tried before, and whose blank volume is handed on. The bucket knew its incarnation.
+    /// A previous attempt, whose incarnation was already taken in the bucket. Its blank volume is reused.
     pub before: Option<MemberId>,
 }
 
-/// The member that fills its volume beside the store, and the TaskStoreRestore that has ordered it.
+/// The member that restores a backup next to the running store, and the TaskStoreRestore that requested it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ordered {
     pub new: MemberId,
@@ -168,7 +168,7 @@ impl InPlaceStep {
 }
 
 impl Job {
-    /// Returns the step of a job that brings in new members.
+    /// Returns the step of a job that adds members.
     pub fn joining(&mut self) -> Option<&mut JoinStep> {
         match self {
             Self::ScaleOut(step) | Self::Replace(_, step) => Some(step),
@@ -198,7 +198,7 @@ impl Job {
         }
     }
 
-    /// Returns none if the step is of another job, or lacks its data.
+    /// Returns `None` if the step belongs to another kind of job, or its data is missing.
     pub(crate) fn read(fields: &Fields) -> Option<Self> {
         Some(match fields.kind {
             OperationKind::Bootstrap => Self::Bootstrap(BootstrapStep::read(fields)?),
@@ -215,7 +215,7 @@ impl Job {
     }
 }
 
-/// A job as status stores it, and as people read it.
+/// A job flattened into the fields of `status.operation`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fields {
     pub kind: OperationKind,
@@ -242,7 +242,7 @@ impl Fields {
     }
 }
 
-/// The data of a step, and the fields that store it.
+/// Converts the data of a step to and from its status fields.
 trait Data: Sized {
     fn read(fields: &Fields) -> Option<Self>;
     fn write(&self, fields: &mut Fields);
@@ -291,7 +291,7 @@ impl Data for First {
 }
 
 impl Data for Ordered {
-    /// An API server with an older CRD drops the UID. The restore then counts as deleted, and is undone or completed.
+    /// An older CRD prunes the UID. The restore is then treated as deleted, and is rolled back or completed.
     fn read(fields: &Fields) -> Option<Self> {
         Some(Self {
             new: MemberId::read(fields)?,
@@ -319,7 +319,7 @@ pub enum OperationKind {
     RecoverClaims,
 }
 
-/// The names of the steps of all jobs.
+/// The steps of all jobs, by their names in status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Step {
     Format,

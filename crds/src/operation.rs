@@ -1,5 +1,5 @@
-//! The operation in flight, and its form in status. A schema of Kubernetes cannot say which fields go with which step,
-//! so status has the fields of all jobs side by side. Only this file and `job` know that form.
+//! `status.operation`. A CRD schema cannot tie fields to steps, so status stores the fields of all jobs side by side.
+//! Only this module and `job` know that format.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
@@ -8,45 +8,45 @@ use serde::{Deserialize, Deserializer, Serialize};
 use crate::job::{Fields, Job, OperationKind, Step};
 use crate::names::MemberId;
 
-/// A job in flight. A cluster has at most one.
+/// The job in progress. A cluster has at most one.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(into = "StoredOperation")]
 pub struct Operation {
-    /// Member numbers are reserved under this id, so a retry gets the same numbers again.
+    /// Member numbers are reserved under this ID, which makes a retry idempotent.
     pub id: String,
     pub job: Job,
     pub started_at: Time,
-    /// When the operation is overdue.
+    /// When the operation becomes overdue.
     pub deadline: Option<Time>,
 }
 
-/// An operation in flight. A cluster has at most one.
+/// The operation in progress. A cluster has at most one.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct StoredOperation {
-    /// Id of the operation. Member numbers are reserved under it, so a retry gets the same numbers again.
+    /// ID of the operation. Member numbers are reserved under it, which makes a retry idempotent.
     #[schemars(length(max = 64))]
     id: String,
     /// Kind of operation: Bootstrap, Adopt, ScaleOut, ScaleIn, Replace, Rollout, Recover, Restore,
     /// RestoreInPlace or RecoverClaims.
     kind: OperationKind,
-    /// The current step; the condition Progressing says what it waits for.
+    /// The current step. The Progressing condition reports what it is waiting for.
     step: Step,
-    /// The members that are added or removed; in a rollout, the one being restarted.
+    /// IDs of the members being added or removed. In a Rollout, the member being restarted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     members: Vec<MemberId>,
-    /// In a Replace, the member that is replaced, because it is lost or shares its node with another voter.
-    /// In a Recover or RecoverClaims, the member whose volume the new member takes.
+    /// In a Replace, the member being replaced. In a Recover or RecoverClaims, the member whose volume the new member
+    /// takes over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     replaces: Option<MemberId>,
-    /// In a RestoreInPlace, the UID of the TaskStoreRestore that has ordered it.
+    /// In a RestoreInPlace, the UID of the TaskStoreRestore that requested it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 36))]
     restore_uid: Option<String>,
-    /// When the operation was first recorded; a new operator does not reset it.
+    /// When the operation started. An operator restart does not reset it.
     started_at: Time,
-    /// When the condition Progressing reports the operation as overdue. The operation still continues.
+    /// When the Progressing condition starts to report the operation as overdue. The operation continues.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     deadline: Option<Time>,
 }
@@ -67,12 +67,12 @@ impl From<Operation> for StoredOperation {
     }
 }
 
-/// Reads `status.operation`. Fields that make no job count as no operation: no operator writes such fields, and an
-/// error would end the watch of all clusters.
+/// Deserializes `status.operation`. An invalid combination of fields reads as `None`: no operator writes one, and an
+/// error would break the watch on all clusters.
 pub(crate) fn read<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Operation>, D::Error> {
     Ok(
         Option::deserialize(from)?.and_then(|stored: StoredOperation| {
-            // Operators from before `restoreUid` wrote the UID into the id.
+            // Operators that predate `restoreUid` stored the UID in the ID.
             let in_id = stored.id.strip_prefix("restore-").map(str::to_owned);
             let job = Job::read(&Fields {
                 kind: stored.kind,
@@ -97,7 +97,7 @@ mod tests {
 
     use crate::TaskStoreClusterStatus;
 
-    /// Reads an operation with these fields from a status, and writes it again.
+    /// Returns an operation with these fields before and after a round trip.
     fn again(mut fields: Value) -> (Value, Value) {
         fields["startedAt"] = json!("2026-01-31T12:00:00Z");
         let status = json!({ "operation": fields });
@@ -105,7 +105,7 @@ mod tests {
         (fields, json!(status)["operation"].take())
     }
 
-    /// The rows are all forms that any release has written.
+    /// Covers every format that a release has written.
     #[test]
     fn every_stored_operation_is_read_and_written_as_it_was() {
         let (one, two) = (json!({"members": [4]}), json!({"members": [4, 5]}));

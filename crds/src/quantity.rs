@@ -1,4 +1,4 @@
-//! Parses Kubernetes quantities into whole units, for rules and for arguments in bytes.
+//! Parses and compares Kubernetes quantities.
 
 use std::collections::BTreeMap;
 
@@ -6,15 +6,14 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-/// The largest quantity, in billionths. Larger ones are reduced to it.
+/// The largest quantity, in billionths. Larger ones saturate.
 const MOST: i128 = i64::MAX as i128 * NANO;
-/// Billionths in a unit. No quantity has a finer step.
+/// Billionths per unit, the finest precision of a quantity.
 const NANO: i128 = 1_000_000_000;
-/// Number of leading digits that are read exactly. With the largest suffix, they still fit into 128 bits.
+/// Significant digits that are parsed exactly. With the largest suffix they still fit in 128 bits.
 const DIGITS_MAX: usize = 20;
 
-/// Returns a quantity in billionths, rounded away from zero, as the API server does. Returns none if the text is not
-/// a quantity.
+/// Parses a quantity into billionths, rounding away from zero like the API server.
 pub fn nano(text: &str) -> Option<i128> {
     let split = text
         .find(|c: char| !(c.is_ascii_digit() || matches!(c, '.' | '+' | '-')))
@@ -69,9 +68,8 @@ fn scale(suffix: &str) -> Option<(u32, i64)> {
     Some((0, exponent))
 }
 
-/// Deserializes a map of quantities, and keeps invalid ones as text. The schema checks only some of the entries, and
-/// a single object that cannot be parsed would hide all others from the operator. [`crate::validate`] refuses invalid
-/// quantities.
+/// Deserializes a map of quantities, keeping invalid ones as text for [`crate::validate()`] to reject. The schema
+/// checks only some entries, and one object that fails to deserialize would break listing for all.
 pub fn amounts<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<BTreeMap<String, Quantity>, D::Error> {
@@ -84,13 +82,13 @@ pub fn amounts<'de, D: Deserializer<'de>>(
     Ok(amounts.map(|(name, value)| (name, amount(value))).collect())
 }
 
-/// Returns the quantity in whole units, rounded up; none if it is invalid or negative.
+/// Returns the quantity in whole units, rounded up, or `None` if it is invalid or negative.
 pub fn units(quantity: &Quantity) -> Option<u64> {
     let nano = nano(&quantity.0).filter(|amount| *amount >= 0)?;
     u64::try_from(nano / NANO + i128::from(nano % NANO != 0)).ok()
 }
 
-/// Compares two quantities; none if one of them is invalid.
+/// Returns `None` if either quantity is invalid.
 pub fn compare(a: &Quantity, b: &Quantity) -> Option<std::cmp::Ordering> {
     Some(nano(&a.0)?.cmp(&nano(&b.0)?))
 }

@@ -1,9 +1,8 @@
-//! TaskStoreRestore: creates a cluster from a backup and the log after it, or takes an existing cluster back to
-//! them.
+//! TaskStoreRestore: restores a backup, optionally to a point in time, into a new cluster or in place.
 
 #![allow(
     clippy::duplicated_attributes,
-    reason = "one printcolumn after the other repeats its keys"
+    reason = "every printcolumn repeats the same keys"
 )]
 
 use jiff::Timestamp;
@@ -18,7 +17,7 @@ use crate::destination::{Destination, Lineage};
 use crate::status::{Restored, whole_seconds};
 use crate::template::open_object;
 
-/// Restores a backup and the log after it, into a new TaskStoreCluster or into an existing one.
+/// What to restore, up to which point, and into which cluster. Immutable.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "taskstore.dev",
@@ -31,7 +30,7 @@ use crate::template::open_object;
     status = "TaskStoreRestoreStatus",
     derive = "PartialEq",
     annotation("helm.sh/resource-policy", "keep"),
-    doc = "Restores a backup and the log after it, into a new TaskStoreCluster or into an existing one.",
+    doc = "Restores a backup, optionally to a point in time, into a new TaskStoreCluster or in place into an existing one.",
     printcolumn(
         name = "Cluster",
         type_ = "string",
@@ -47,7 +46,7 @@ use crate::template::open_object;
     printcolumn(
         name = "Restored-To",
         type_ = "date",
-        description = "The store's time at the last entry that was restored",
+        description = "Point in time that was restored",
         json_path = ".status.restored.restoredTo"
     ),
     printcolumn(
@@ -58,24 +57,24 @@ use crate::template::open_object;
 )]
 #[serde(rename_all = "camelCase")]
 pub struct TaskStoreRestoreSpec {
-    /// What is restored: exactly one of `backup` and `bucket`.
+    /// The backup to restore. Set exactly one of `backup` and `bucket`.
     pub source: RestoreSource,
 
-    /// Up to which point the log after the backup is applied: at most one of `index` and `time`. Default: as far
-    /// as the log reaches from that backup. After an older backup the log may have a gap and end early;
-    /// `status.restored` says where. Required to take a cluster in place back to its own backups while it serves;
-    /// `time` must then not be later than the newest entry in the bucket.
+    /// Target of a point-in-time restore. Set at most one of `index` and `time`. Defaults to the end of the shipped
+    /// log, or to its first gap after the backup; `status.restored` shows the point reached. Required for an in-place
+    /// restore of a serving cluster from its own backups, where `time` must not be later than the newest entry in the
+    /// bucket.
     #[serde(default)]
     pub upto: RestoreUpto,
 
-    /// The cluster to restore into: exactly one of `spec` (a new one) and `inPlace` (an existing one). The
-    /// restored cluster gets a new identity. It refuses members, certificates and lease tokens of the backed-up
-    /// cluster and of the one it replaces.
+    /// The cluster to restore into. Set exactly one of `spec` (a new cluster) and `inPlace` (an existing one). The
+    /// restored cluster gets a new identity, and rejects members, certificates and lease tokens of both the source
+    /// cluster and the cluster it replaces.
     pub cluster: RestoredCluster,
 }
 
 impl TaskStoreRestoreSpec {
-    /// Whether a cluster that started with `restored` holds what this spec asks for.
+    /// Whether `restored` is the result that this spec requests.
     pub fn asks_for(&self, restored: &Restored) -> bool {
         let is_backup =
             |name: &Option<String>| name.as_ref().is_none_or(|name| *name == restored.backup);
@@ -87,12 +86,11 @@ impl TaskStoreRestoreSpec {
     }
 }
 
-/// What is restored.
+/// The backup to restore.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RestoreSource {
-    /// Name of a Completed TaskStoreBackup in the same namespace; at most 253 characters. Default none.
-    /// Never changes.
+    /// Name of a completed TaskStoreBackup in the same namespace. Optional. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(min = 1, max = 253),
@@ -100,7 +98,7 @@ pub struct RestoreSource {
     )]
     pub backup: Option<String>,
 
-    /// A bucket, for when the Kubernetes cluster that wrote to it is gone. Default none.
+    /// Restores directly from a bucket, for disaster recovery when the original Kubernetes cluster is gone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bucket: Option<BucketSource>,
 }
@@ -109,16 +107,15 @@ pub struct RestoreSource {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BucketSource {
-    /// The bucket, with the same settings that the lost cluster used. Read and list permissions are enough.
-    /// Without write permission, a cluster that still writes there cannot see this restore and may delete the
-    /// backups that it reads.
+    /// The bucket, with the settings that the source cluster used. Read and list permissions are enough. Without write
+    /// permission, however, a cluster that still uses the bucket cannot see this restore and may delete the backups it
+    /// is reading.
     pub destination: Destination,
 
-    /// The store whose backups are restored.
+    /// Identity of the store whose backups are restored.
     pub lineage: Lineage,
 
-    /// Name of the backup to start from; at most 253 characters. Default: the newest one that is not later than
-    /// `upto`. Never changes.
+    /// Name of the backup to start from. Defaults to the newest one that is not later than `upto`. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(min = 1, max = 253),
@@ -127,22 +124,21 @@ pub struct BucketSource {
     pub backup: Option<String>,
 }
 
-/// Times that the operator can parse. The API server accepts longer fractions and more offsets, but a single
-/// unparsable object would keep the operator from listing any object of its kind.
+/// Timestamps that the operator can parse. The API server accepts longer fractions and more offsets, and one object
+/// that fails to parse would break listing for its whole kind.
 pub(crate) const READABLE_TIME: &str =
     r"^[^.]*(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$";
 
-/// Up to which point the log after the backup is applied.
+/// Target of a point-in-time restore.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RestoreUpto {
-    /// The last log entry to apply. Default none. Never changes.
+    /// Index of the last log entry to apply. Optional. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub index: Option<i64>,
 
-    /// Applies entries that were accepted up to this time, by the clocks of the store's leaders. Default none.
-    /// Never changes.
+    /// Applies entries accepted up to this time, by the leader's clock. Optional. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("pattern" = READABLE_TIME))]
     pub time: Option<Time>,
@@ -154,7 +150,7 @@ impl RestoreUpto {
         *self == Self::default()
     }
 
-    /// Returns the value for a status. Kubernetes stores times there in whole seconds.
+    /// Truncates the time to whole seconds, as Kubernetes stores it in status.
     pub fn recorded(&self) -> Self {
         let time = self.time.as_ref();
         Self {
@@ -168,35 +164,32 @@ impl RestoreUpto {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RestoredCluster {
-    /// Name of the cluster. With `spec`, no TaskStoreCluster in this namespace may have this name; with `inPlace`,
-    /// one must. At most 46 characters. No default. Never changes.
+    /// Name of the TaskStoreCluster in the same namespace. It must not exist yet with `spec`, and must exist with
+    /// `inPlace`. Required. Immutable.
     #[schemars(length(min = 1, max = 46))]
     pub name: String,
 
-    /// The spec of a new cluster, with the same fields and rules as in a TaskStoreCluster; may be empty. Default
-    /// none. Never changes, but the spec of the created cluster may.
+    /// Spec of the new TaskStoreCluster, which can be empty. Optional. Immutable, but the created cluster can be edited
+    /// as usual.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "open_object")]
     pub spec: Option<Map<String, Value>>,
 
-    /// Takes an existing cluster back. It loses everything that it accepted after the restored moment. Default
-    /// none. Never changes.
+    /// Restores an existing cluster in place. It keeps serving until the restored data is ready, then loses every write
+    /// after the restore point. Its old volumes are retained. Optional. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub in_place: Option<InPlace>,
 }
 
-/// How an existing cluster is taken back. It serves until the restored data is ready, and its old volumes are
-/// kept.
+/// Settings of an in-place restore.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct InPlace {
-    /// The cluster's current identity, from its `status.identity`, to confirm that the right cluster is meant. No
-    /// default. Never changes.
+    /// The cluster's current `status.identity`, as a guard against restoring the wrong cluster. Required. Immutable.
     pub identity: Lineage,
 
-    /// Whether the cluster is backed up right before it stops, to the destination in its `spec.backup`. Default
-    /// true: the cluster is not stopped without that backup. Must be false for a store without a majority, which
-    /// cannot be backed up. Never changes.
+    /// Backs the cluster up to its `spec.backup` destination just before stopping it, and does not proceed without that
+    /// backup. Must be false after quorum loss, when no backup can be taken. Defaults to true. Immutable.
     #[serde(default = "is_wanted")]
     pub safety_backup: bool,
 }
@@ -213,60 +206,59 @@ pub struct TaskStoreRestoreStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
 
-    /// Pending, Restoring, Starting, Completed or Failed; the last two are final. A restore in place also goes
-    /// through BackingUp and Stopping before Starting. Deleting the restore before it reaches Stopping leaves the
-    /// cluster unchanged.
+    /// Pending, Restoring, Starting, Completed or Failed. The last two are terminal. An in-place restore also passes
+    /// through BackingUp and Stopping before Starting, and deleting it before Stopping leaves the cluster unchanged.
     #[serde(default)]
     pub phase: RestorePhase,
 
-    /// What the restore waits for, or why it failed, with the faulty object in the bucket.
+    /// What the restore is waiting for, or why it failed, including the offending object in the bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 
-    /// The bucket and backup that the spec's source refers to, as the first member reads them.
+    /// The bucket and backup that `spec.source` resolved to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<BucketSource>,
 
-    /// UID of the TaskStoreCluster that was created or is taken back.
+    /// UID of the TaskStoreCluster that was created or restored in place.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 36))]
     pub cluster_uid: Option<String>,
 
-    /// What the cluster was restored from. For a restore in place, this is known before anything is stopped.
+    /// What was restored. For an in-place restore, this is set before anything is stopped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored: Option<Restored>,
 
-    /// When the cluster was created, or when its first member began to read the bucket.
+    /// When the cluster was created, or when its first member started to read the bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Time>,
 
-    /// When the restored cluster first served.
+    /// When the restored cluster started serving.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completed_at: Option<Time>,
 
-    /// Ready: the cluster serves the restored data. Reconciling: the restore is in progress. Stalled: it has failed.
+    /// Ready: the cluster is serving the restored data. Reconciling: the restore is in progress. Stalled: it failed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }
 
 impl TaskStoreRestoreStatus {
-    /// Returns the status with the conditions of its phase.
+    /// Derives the conditions from the phase.
     pub fn told(mut self, generation: Option<i64>, now: Timestamp) -> Self {
         let (reason, words) = match self.phase {
             RestorePhase::Pending => (Reason::Pending, "the restore has not started"),
-            RestorePhase::Restoring => (Reason::Restoring, "a member reads the bucket"),
+            RestorePhase::Restoring => (Reason::Restoring, "a member is restoring the backup"),
             RestorePhase::BackingUp => {
-                let words = "the cluster is backed up before it is restored";
+                let words = "taking a safety backup before the restore";
                 (Reason::BackingUp, words)
             }
-            RestorePhase::Stopping => (Reason::Stopping, "the old pods of the cluster are stopped"),
+            RestorePhase::Stopping => (Reason::Stopping, "stopping the cluster's old pods"),
             RestorePhase::Starting => (
                 Reason::Starting,
-                "the cluster starts with the restored data",
+                "the cluster is starting with the restored data",
             ),
-            RestorePhase::Completed => (Reason::Completed, "the cluster serves the restored data"),
-            RestorePhase::Failed => (Reason::Failed, "nothing was restored"),
+            RestorePhase::Completed => (Reason::Completed, "the cluster is serving the restored data"),
+            RestorePhase::Failed => (Reason::Failed, "the restore failed"),
         };
         let course = match self.phase {
             RestorePhase::Completed => Course::Done,
@@ -288,20 +280,20 @@ impl TaskStoreRestoreStatus {
     }
 }
 
-/// The phases in their order.
+/// Phases of a restore, in order.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 pub enum RestorePhase {
     #[default]
     Pending,
-    /// The first member reads the bucket into its volume. A cluster that is restored in place serves meanwhile.
+    /// The first member is restoring the backup. A cluster that is restored in place keeps serving.
     Restoring,
-    /// In place only: the cluster is backed up while it still serves.
+    /// In place only: taking the safety backup.
     BackingUp,
-    /// In place only: the old pods of the cluster are stopped. From here on the restore cannot be cancelled.
+    /// In place only: stopping the old pods. From here on the restore cannot be cancelled.
     Stopping,
-    /// The cluster starts with the restored data.
+    /// The cluster is starting with the restored data.
     Starting,
     Completed,
     Failed,

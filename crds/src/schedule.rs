@@ -1,4 +1,4 @@
-//! Backup schedules: five cron fields in a time zone, and which runs are due.
+//! Backup schedules: a cron expression in a time zone.
 
 use cronexpr::{Crontab, parse_crontab};
 use jiff::civil::date;
@@ -6,8 +6,7 @@ use jiff::{SignedDuration, Timestamp, Zoned};
 
 pub mod patterns;
 
-/// An endless, ordered series of times. A local time that the clocks skip is left out that day; one that they
-/// repeat occurs twice.
+/// A local time that daylight saving skips does not occur that day, and one that it repeats occurs twice.
 #[derive(Clone, Debug)]
 pub struct Schedule {
     table: Crontab,
@@ -15,15 +14,15 @@ pub struct Schedule {
     zone: String,
 }
 
-/// How many years ahead a time is looked for: the 29th of February comes at least that often.
+/// Far enough ahead to include a 29 February.
 const YEARS_AHEAD: i16 = 4;
 
 /// The part of a schedule that is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Malformed {
-    /// The text is not five fields within their ranges, or its days never come, like the 30th of February.
+    /// Not five valid cron fields, or a date that never occurs, such as 30 February.
     Fields,
-    /// The IANA database has no time zone of this name.
+    /// Not an IANA time zone.
     Zone,
 }
 
@@ -43,7 +42,7 @@ impl Schedule {
         parse(zone).map_err(|_| Malformed::Zone)
     }
 
-    /// Returns the first time after `after`; none if there is none within four years.
+    /// Returns the first run after `after`, or `None` if there is none within four years.
     pub fn next_after(&self, after: Timestamp) -> Option<Timestamp> {
         let usual = self.table.find_next(after).ok();
         let usual = usual.map(|next| next.timestamp());
@@ -51,8 +50,7 @@ impl Schedule {
         usual.into_iter().chain(last).min()
     }
 
-    /// Returns the first time after `after` that falls on a last day of December, if the schedule has last days (`L`).
-    /// `cronexpr` finds them in all other months only.
+    /// Works around `cronexpr`, which misses last days (`L`) in December.
     fn next_last_of_december(&self, after: Timestamp) -> Option<Timestamp> {
         let fields: Vec<&str> = self.fields.split_whitespace().collect();
         let [minute, hour, days, months, weekdays] = fields.as_slice() else {
@@ -76,7 +74,7 @@ impl Schedule {
         (first..=first + YEARS_AHEAD).find_map(|year| {
             let weekday = |day: &str| match day.strip_suffix('L') {
                 None => day.to_owned(),
-                // The last one is the fifth, or there are only four.
+                // The last such weekday is the fifth if there is one, else the fourth.
                 Some(day) => match find(format!("59 23 * 12 {day}#5 {zone}"), year) {
                     Some(_) => format!("{day}#5"),
                     None => format!("{day}#4"),
@@ -96,10 +94,10 @@ impl Schedule {
         })
     }
 
-    /// Returns the last time after `since` and up to `now`. Missed runs are made up for by a single one.
+    /// Returns the last run in `(since, now]`. Missed runs are coalesced into that one.
     pub fn last_between(&self, since: Timestamp, now: Timestamp) -> Option<Timestamp> {
         let mut window = SignedDuration::from_hours(1);
-        // The window before `now` doubles in each round, so that after a long outage only its end is searched.
+        // Search backwards in doubling windows, so that a long outage does not enumerate every missed run.
         loop {
             let from = now
                 .checked_sub(window)

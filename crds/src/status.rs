@@ -1,7 +1,7 @@
-//! The status that the operator reports. It holds only facts that change rarely; moving numbers are metrics.
+//! The TaskStoreCluster status. It holds only facts that rarely change; anything else is a metric.
 //!
-//! The operator also relies on `identity` and `operation`: it writes them before it acts, guarded by the object's
-//! resourceVersion, so that the next operator can continue where one has died.
+//! `identity` and `operation` are also the operator's write-ahead state. It writes them before acting, guarded by the
+//! resourceVersion, so that another operator can resume after a crash.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ use crate::restore::RestoreUpto;
 pub use crate::job::{OperationKind, Step};
 pub use crate::operation::Operation;
 
-/// What the operator last observed and did.
+/// Observed state of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TaskStoreClusterStatus {
@@ -27,64 +27,62 @@ pub struct TaskStoreClusterStatus {
     /// Identity of the cluster. Written once, before the store is first initialized.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity: Option<Identity>,
-    /// Pod of the current leader; absent while there is none.
+    /// Pod of the current leader. Not set while there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub leader: Option<String>,
-    /// Raft's committed configuration.
+    /// The committed Raft configuration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub membership: Option<Membership>,
-    /// Every member that has a volume in use, ordered by id.
+    /// All members that have a volume in use, ordered by ID.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["id"]))]
     pub members: Vec<MemberStatus>,
-    /// Feature level of the store: the set of rules that all members apply. It rises once the version of every
-    /// member supports the next level, and never falls. Versions that do not support it cannot start on these
-    /// volumes.
+    /// Feature level of the store. It increases once every member's version supports the next level, and never
+    /// decreases. Versions that do not support it cannot start on these volumes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub feature_level: Option<u32>,
-    /// The operation in flight; absent when there is none.
+    /// The operation in progress, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(deserialize_with = "operation::read")]
     #[schemars(with = "Option<StoredOperation>")]
     pub operation: Option<Operation>,
-    /// When the latest replacements of lost members began, oldest first. `replacement.maxPerHour` counts them.
+    /// Start times of recent replacements, oldest first. Used to enforce `replacement.maxPerHour`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 10))]
     pub replacements: Vec<Time>,
-    /// When the operator last failed to move apart voters that share a node; it tries again a day later.
+    /// When the operator last failed to separate voters that share a node. It retries a day later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spread_failed_at: Option<Time>,
-    /// What the cluster was restored from; absent if it never was.
+    /// What the cluster was restored from, if it was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored: Option<Restored>,
-    /// What is left after the loss of a majority, and the nonce to continue from it; absent while a leader is
-    /// known.
+    /// After quorum loss: the surviving members, and the code that confirms recovery. Not set while there is a leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryOffer>,
-    /// State of the cluster's own CA; absent unless the CA is being replaced or the spec has ever asked for that.
+    /// State of CA rotation. Set during a rotation, and after one was requested in the spec.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<Tls>,
-    /// State of the backups; absent without `spec.backup`.
+    /// State of the backups. Set only with `spec.backup`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupStatus>,
     /// What the running pods were rendered from. A newer operator keeps rendering them the same way.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<Template>,
-    /// Short texts for kubectl's columns.
+    /// Values for the columns of `kubectl get`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub summary: Option<Summary>,
     /// Label selector of the members' pods, for the scale subresource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub selector: Option<String>,
-    /// Voters in the committed configuration.
+    /// Number of voters in the committed configuration.
     #[serde(default)]
     pub replicas: i32,
-    /// Voters whose pod is Ready.
+    /// Number of voters whose pod is Ready.
     #[serde(default)]
     pub ready_replicas: i32,
-    /// The state of the cluster as conditions, each with a type, a reason and a message.
+    /// Current conditions of the cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
@@ -97,12 +95,12 @@ pub struct Identity {
     /// UID of the TaskStoreCluster that first initialized the store.
     #[schemars(length(max = 36))]
     pub cluster_id: String,
-    /// Starts at 1; rises with every restore and every recovery from a lost majority.
+    /// The cluster's epoch. It starts at 1 and increases with every restore and every recovery from quorum loss.
     pub incarnation: u16,
-    /// Member ids of the first voter set. `initialize` is called with exactly these.
+    /// IDs of the initial voters.
     #[schemars(length(max = 7))]
     pub founders: Vec<MemberId>,
-    /// Whether `initialize` is known to have succeeded.
+    /// Whether the Raft cluster is known to be initialized.
     #[serde(default)]
     pub initialized: bool,
 }
@@ -120,19 +118,19 @@ impl Identity {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Membership {
-    /// Members that vote, ordered by id.
+    /// IDs of the voting members, in ascending order.
     #[serde(default)]
     #[schemars(with = "Vec<MemberId>", length(max = 16))]
     pub voters: BTreeSet<MemberId>,
-    /// Members that receive the log and do not vote, ordered by id.
+    /// IDs of members that replicate the log but do not vote, in ascending order.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[schemars(with = "Vec<MemberId>", length(max = 16))]
     pub learners: BTreeSet<MemberId>,
-    /// The outgoing voter set during a joint change; empty otherwise.
+    /// The outgoing voters during joint consensus.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[schemars(with = "Vec<MemberId>", length(max = 16))]
     pub joint: BTreeSet<MemberId>,
-    /// Log position of this configuration; the next change is guarded by it.
+    /// Log position of this configuration. The next membership change is conditional on it.
     pub log_id: LogId,
 }
 
@@ -165,13 +163,12 @@ pub struct LogId {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberStatus {
-    /// Raft id: incarnation · 2³² + number; never reused.
+    /// Raft ID: incarnation · 2³² + number. Never reused.
     pub id: MemberId,
-    /// Name of the member's pod. Its volume claim has the same name, unless a recovery gave it another member's
-    /// volume.
+    /// Name of the member's pod. Its PVC has the same name, unless it took over another member's volume in a recovery.
     #[schemars(length(max = 63))]
     pub pod: String,
-    /// UID of the one volume that this member is bound to for life.
+    /// UID of the PVC that this member is permanently bound to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 36))]
     pub pvc_uid: Option<String>,
@@ -179,19 +176,19 @@ pub struct MemberStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub node: Option<String>,
-    /// Zone of that node, from the pod's topology label; absent when there is none.
+    /// Zone of that node, from the pod's topology label.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub zone: Option<String>,
     /// Role in the configuration: Joining, Learner, Voter or Leaving.
     pub role: Role,
-    /// Health of the member, from its own report or the leader's.
+    /// Health of the member, as reported by itself or by the leader.
     pub health: Health,
-    /// Since when role and health are unchanged.
+    /// When the role or health last changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
-    /// Since when the member is continuously lost: the leader reports it as not alive, or its volume is missing.
-    /// Absent while the member is healthy, and while there is no leader to report.
+    /// Since when the leader has reported the member down, or its volume has been missing. Not set while the member is
+    /// healthy or there is no leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_since: Option<Time>,
     /// Version of TaskStore that the member last reported.
@@ -206,35 +203,35 @@ pub enum Role {
     Joining,
     Learner,
     Voter,
-    /// Removed from the configuration; its pod and volume are being removed.
+    /// Removed from the configuration. Its pod and volume are being cleaned up.
     Leaving,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Health {
-    /// Nobody has reported on the member. Unknown is never treated as dead.
+    /// There is no report on the member. This is never treated as a failure.
     Unknown,
-    /// The pod runs, but the member has not caught up since its start.
+    /// The pod is running, but the member has not caught up since it started.
     Starting,
     CaughtUp,
     Lagging,
     Unreachable,
-    /// The member refuses its own disk.
+    /// The member found its data corrupt or unusable.
     Damaged,
-    /// The member's version does not support the store's feature level. Its volume is undamaged.
+    /// The member's version does not support the store's feature level. Its volume is intact.
     TooOld,
     /// The member found an empty directory instead of a formatted volume.
     Blank,
 }
 
-/// Returns the moment in whole seconds, as Kubernetes stores it, so that it equals the value read back later.
+/// Truncates to whole seconds, as Kubernetes does, so that the value equals what is read back.
 pub fn whole_seconds(unix_ms: i64) -> Time {
     let at = jiff::Timestamp::from_second(unix_ms.div_euclid(1_000));
     Time(at.unwrap_or(jiff::Timestamp::MAX))
 }
 
-/// Whether the second that Kubernetes wrote for a moment had ended at another moment. Kubernetes stores whole seconds,
-/// so two moments within the same second cannot be ordered.
+/// Whether `written` is certainly before `at`. Kubernetes stores whole seconds, so times within one second cannot be
+/// ordered.
 pub fn is_over(written: jiff::Timestamp, at: jiff::Timestamp) -> bool {
     written.as_second() < at.as_second()
 }
@@ -243,53 +240,53 @@ pub fn is_over(written: jiff::Timestamp, at: jiff::Timestamp) -> bool {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Restored {
-    /// The store that was backed up.
+    /// Identity of the store that was backed up.
     pub parent: Lineage,
-    /// The backup that was read.
+    /// Name of the backup that was restored.
     #[schemars(length(max = 253))]
     pub backup: String,
-    /// The last log entry of that store that was restored.
+    /// The last log entry that was restored.
     pub log_id: LogId,
-    /// That store's time at this entry; later changes were not restored.
+    /// The restore point: the source store's time at that entry.
     pub restored_to: Time,
-    /// Hash of the state at this entry, before it was adapted to this cluster.
+    /// Hash of the state at that entry, before it was adapted to this cluster.
     #[schemars(length(max = 64))]
     pub state_hash: String,
     /// Number of restored tasks.
     pub tasks: i64,
-    /// Whether the bucket records this cluster's incarnation. If so, later restores from the bucket get a higher
-    /// incarnation, and higher lease tokens. False where the bucket is read-only.
+    /// Whether this cluster's incarnation is recorded in the bucket, so that later restores get a higher incarnation
+    /// and higher lease tokens. False if the bucket is read-only.
     #[serde(default)]
     pub claimed: bool,
-    /// The `spec.upto` of the TaskStoreRestore that created this cluster or took it back; absent if it had none.
+    /// The `spec.upto` of the TaskStoreRestore, if it had one.
     #[serde(default, skip_serializing_if = "RestoreUpto::is_none")]
     pub upto: RestoreUpto,
-    /// Name of the TaskStoreRestore that took this cluster back in place. Absent for a cluster that was created by one.
+    /// Name of the TaskStoreRestore. Set only for an in-place restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub restore: Option<String>,
 }
 
-/// How the cluster's own CA is replaced by a new one.
+/// State of CA rotation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Tls {
-    /// The last `spec.tls.rotate` that was carried out: the CA was created after it, and no older one is trusted.
+    /// The last `spec.tls.rotate` value that was completed. No CA from before it is trusted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub rotated: Option<String>,
-    /// The replacement in flight; the condition TLSReady says what it waits for.
+    /// The rotation in progress. The TLSReady condition reports what it is waiting for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rotation: Option<Rotation>,
 }
 
-/// A replacement of the CA in flight: both CAs are trusted, and one of them signs.
+/// A CA rotation in progress: both CAs are trusted, and one of them signs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Rotation {
     /// Which CA signs: OldSigns, then NewSigns.
     pub step: RotationStep,
-    /// When this step was published in the ConfigMap that clients read the CA from.
+    /// When this step was published in the clients' CA ConfigMap.
     pub since: Time,
 }
 
@@ -299,90 +296,88 @@ pub enum RotationStep {
     NewSigns,
 }
 
-/// What is left of a cluster that has lost a majority of its voters. The operator does not act on it without the
-/// user's consent.
+/// What remains after quorum loss. The operator does not recover without confirmation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RecoveryOffer {
-    /// Since when a majority is continuously missing.
+    /// When the cluster lost its quorum.
     pub since: Time,
-    /// The text that lets the cluster continue from `source` once it is set as `spec.recovery.acknowledge`. Absent
-    /// at first, so that members that only restart can come back.
+    /// The code that confirms recovery from `source`: copy it to `spec.recovery.acknowledge`. It appears after a delay,
+    /// so that restarting members can come back first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub nonce: Option<String>,
-    /// The survivor whose log reaches furthest.
+    /// ID of the survivor with the most recent log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<MemberId>,
-    /// Members that answer and can read their disks, ordered by id.
+    /// Members that are reachable and can read their data, ordered by ID.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub survivors: Vec<Survivor>,
-    /// Members of the configuration that do not answer or cannot read their disks, ordered by id.
+    /// IDs of members that are unreachable or cannot read their data, in ascending order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub missing: Vec<MemberId>,
-    /// An estimate, in words, of what is lost by continuing. It ignores the bucket, which may hold more.
+    /// Human-readable estimate of the data that recovery would lose. It ignores backups, which may hold more.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub loss_bound: Option<String>,
 }
 
-/// A surviving member, and how far its log reaches.
+/// A surviving member and the end of its log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Survivor {
     pub id: MemberId,
-    /// The member's last log entry; only lost members can have later ones.
+    /// The member's last log entry. Only lost members can have later ones.
     pub last_log: LogId,
 }
 
-/// State of a cluster's backups. The operator also relies on the first four fields: it writes them before it acts
-/// on them.
+/// State of a cluster's backups. The operator writes the first four fields before acting on them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupStatus {
-    /// Hash of the last destination that a member has checked and found to grant every right that backups need.
+    /// Hash of the last destination on which a member verified all required permissions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub accepted: Option<String>,
-    /// Every scheduled run up to this moment was made or made up for.
+    /// All scheduled runs up to this time have been started or caught up on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheduled_up_to: Option<Time>,
-    /// The member that ships the log; absent while no member is assigned.
+    /// ID of the member that ships the log, if one is assigned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shipper: Option<MemberId>,
-    /// Since when the assigned members have failed to ship the log; absent while one ships it.
+    /// Since when log shipping has been failing. Not set while it works.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unshipped_since: Option<Time>,
-    /// When the newest backup was completed.
+    /// When the newest backup completed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_success: Option<Time>,
-    /// Result of the last drill.
+    /// Result of the last restore test.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_drill: Option<Drill>,
-    /// When the last successful drill ended. Only a complete restore sets it, never an upload alone.
+    /// When a restore test last passed. Uploading a backup does not set this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_verified: Option<Time>,
-    /// The backup that the last successful drill restored. It is never pruned.
+    /// The backup that the last successful restore test used. Retention never deletes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub last_verified_backup: Option<String>,
-    /// Start of the range in which a restore can go to any moment, except for `gaps`, while the log is shipped.
-    /// Without log shipping, only the backups themselves can be restored, by name. Data from before a recovery, a
-    /// restore in place or a change of destination stays in its own folder and can be restored from there.
+    /// Start of the point-in-time restore window, which may have `gaps`. Without log shipping, only whole backups can
+    /// be restored, by name. Data from before a recovery, an in-place restore or a destination change stays in its own
+    /// directory and can be restored from there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recoverable_from: Option<Time>,
-    /// The latest moment that a restore can go to, written at most once a minute.
+    /// End of the point-in-time restore window. Updated at most once a minute.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recoverable_to: Option<Time>,
-    /// Gaps in the shipped log between these two moments, oldest first.
+    /// Gaps in the restore window, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 10))]
     pub gaps: Vec<LogGap>,
 }
 
-/// A gap in the shipped log. No restore can go to a moment between its ends.
+/// A gap in the shipped log. No point in time inside it can be restored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LogGap {
     /// Time of the last log entry before the gap.
@@ -391,28 +386,28 @@ pub struct LogGap {
     pub to: Time,
 }
 
-/// Result of a drill, which restores the contents of the bucket into a temporary pod.
+/// Result of a restore test (drill), which restores the newest backup in a temporary pod.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Drill {
-    /// When the drill's pod ended.
+    /// When the test's pod terminated.
     pub ended_at: Time,
-    /// Which backups were restored: a short form of the destination and the folder in it.
+    /// Which backups were tested: a digest of the destination, and the directory in it.
     #[schemars(length(max = 128))]
     pub about: String,
-    /// Passed, Failed or Interrupted. An interrupted drill says nothing about the backups.
+    /// Passed, Failed or Interrupted. An interrupted test says nothing about the backups.
     pub outcome: DrillOutcome,
-    /// Why the drill did not pass, with the faulty object in the bucket.
+    /// Why the test did not pass, including the offending object in the bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
-    /// What a restore would have produced at that moment.
+    /// What a restore would have produced at that time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restorable: Option<Restored>,
-    /// The older backup from which the log led to exactly the state of the newest one.
+    /// The older backup from which replaying the log reproduced the newest one exactly.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub compared: Option<String>,
-    /// The log object missing between the two newest backups, because of which they could not be compared.
+    /// The missing log object that prevented comparing the two newest backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 2048))]
     pub gap: Option<String>,
@@ -431,7 +426,7 @@ pub enum DrillOutcome {
 pub struct Template {
     /// Revision of the operator's pod renderer.
     pub renderer_revision: u32,
-    /// Hash of the rendered pod without its images.
+    /// Hash of the spec fields that shape the pods.
     #[schemars(length(max = 64))]
     pub hash: String,
     /// Image of the member container in the first pod.
@@ -439,15 +434,15 @@ pub struct Template {
     pub image: String,
 }
 
-/// Short texts for kubectl's columns.
+/// Values for the columns of `kubectl get`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Summary {
-    /// Healthy voters out of all voters, like `2/3`.
+    /// Healthy voters out of all voters, such as `2/3`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub members: Option<String>,
-    /// The version of all members, or the lowest and the highest one, like `0.1.0-0.2.0`.
+    /// The members' version, or the range of versions, such as `0.1.0-0.2.0`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 130))]
     pub version: Option<String>,

@@ -1,4 +1,4 @@
-//! The user's pod template around each member, which turns on sidecar mode.
+//! `spec.template`: the pod template of sidecar mode.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// The pod that each member runs in, together with containers of yours.
+/// The pod in which each member runs next to your containers.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PodTemplate {
@@ -15,35 +15,32 @@ pub struct PodTemplate {
     #[serde(default, skip_serializing_if = "TemplateMetadata::is_empty")]
     pub metadata: TemplateMetadata,
 
-    /// The pod's spec, with all fields as in Kubernetes. No default: it must hold at least one container.
-    /// May change: the pods of running members are recreated one at a time, the leader last; if only images of
-    /// your containers change, only those containers restart. `serviceAccountName` replaces the members' own
-    /// ServiceAccount, and its token is mounted as you specify. Reserved for the member are: the container name
-    /// `taskstore`; the volume names `data`, `tls`, `taskstore-ca`, `taskstore-clients-ca`, `taskstore-backup`,
-    /// `taskstore-backup-keys` and `taskstore-backup-folder`, and `taskstore-tokens` with `access`; and the ports
-    /// 7400 to 7403. Not allowed are hostNetwork, hostPID, nodeName, shareProcessNamespace, activeDeadlineSeconds,
-    /// hostname, subdomain, setHostnameAsFQDN, serviceAccount, a dnsPolicy other than ClusterFirst and a
-    /// restartPolicy other than Always.
+    /// A Kubernetes pod spec with at least one container. `serviceAccountName` replaces the members' ServiceAccount,
+    /// and its token is mounted as you specify. Reserved for the member: the container name `taskstore`, the ports 7400
+    /// to 7403, and the volume names `data`, `tls`, `taskstore-ca`, `taskstore-clients-ca`, `taskstore-backup`,
+    /// `taskstore-backup-keys`, `taskstore-backup-folder` and, with `access`, `taskstore-tokens`. Not allowed:
+    /// hostNetwork, hostPID, nodeName, shareProcessNamespace, activeDeadlineSeconds, hostname, subdomain,
+    /// setHostnameAsFQDN, serviceAccount, a dnsPolicy other than ClusterFirst, and a restartPolicy other than Always.
+    /// Required. Mutable: triggers a rolling update. If only your images change, only those containers restart.
     #[schemars(schema_with = "open_object")]
     pub spec: Map<String, Value>,
 }
 
-/// Labels and annotations of the pods, in addition to the member's own.
+/// Additional labels and annotations for the pods.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TemplateMetadata {
-    /// At most 64 labels, none under `taskstore.dev/` and none that our Services select by. Default none.
-    /// May change: the pods of running members are recreated one at a time, the leader last.
+    /// Pod labels, at most 64. The prefix `taskstore.dev/` and the Services' selector labels are reserved. Optional.
+    /// Mutable: triggers a rolling update.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
 
-    /// At most 64 annotations of at most 1024 characters, none under `taskstore.dev/`. Default none. May change:
-    /// the pods of running members are recreated one at a time, the leader last.
+    /// Pod annotations: at most 64, of up to 1024 characters each. The prefix `taskstore.dev/` is reserved. Optional.
+    /// Mutable: triggers a rolling update.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
 }
 
-/// Why a template cannot be parsed as a pod spec.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unreadable {
     /// Path of the field below `spec.template.spec`.
@@ -58,7 +55,6 @@ impl TemplateMetadata {
 }
 
 impl PodTemplate {
-    /// Parses the template's spec into Kubernetes' own type.
     pub fn pod_spec(&self) -> Result<PodSpec, Unreadable> {
         serde_path_to_error::deserialize(Value::Object(self.spec.clone())).map_err(|error| {
             Unreadable {
@@ -69,8 +65,8 @@ impl PodTemplate {
     }
 }
 
-/// Returns the schema of an object with any fields. The API server keeps unknown fields, and [`crate::validate()`]
-/// refuses them with a clear message.
+/// The schema of an object with arbitrary fields. The API server preserves unknown fields, so that
+/// [`crate::validate()`] can reject them with a clear message.
 pub(crate) fn open_object(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",

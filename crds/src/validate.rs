@@ -1,14 +1,12 @@
-//! The rules of a TaskStoreCluster. Each has two forms: CEL for the API server, and a pure function for the
-//! operator.
+//! Validation of a TaskStoreCluster. Each rule has two forms: CEL for the API server, and Rust for the operator, which
+//! checks again on every reconcile because an object may predate a rule. `cases` keeps the two in agreement.
 //!
-//! Expected flow: `schema::cluster_crd` writes [`RULES`] into the CRD; the operator calls [`validate`] in every
-//! reconcile, because an object may be older than a rule. `cases` holds one table that both forms must agree on.
+//! The operator does not evaluate the CEL itself (kube's `cel` feature): that engine recompiles our large regular
+//! expressions on every call, and overflows on quantities such as `1e99`, which the schema accepts.
 //!
-//! Caveats: the API server skips a transition rule when the old or the new value is absent. All transition rules
-//! therefore apply to `spec`, which always exists, and test optional fields with `has()` on both sides. CEL cannot
-//! see a pod template, which is an open object in the schema, or a quantity that may be a fraction, so only the pure
-//! function checks them (`template`, `resources`). `validate` with `old: None` checks an object by itself, as on
-//! creation.
+//! The API server skips a transition rule if the old or new value is absent, so these rules are attached to nodes that
+//! always exist, and test optional fields with `has()`. CEL cannot see the pod template or fractional quantities, so
+//! only Rust checks those (`template`, `resources`).
 
 mod backup;
 #[doc(hidden)]
@@ -27,16 +25,15 @@ use crate::names::{CLUSTER_NAME_CHARS_MAX, is_own_secret};
 use crate::schedule::Malformed;
 use crate::{duration, quantity};
 
-/// Smallest log budget, in bytes: four segments, because a snapshot is cut at a quarter of the budget.
+/// Four segments, because a snapshot is taken at a quarter of the budget.
 pub const LOG_BUDGET_BYTES_MIN: u64 = 256 << 20;
-/// Disk space for the image, in bytes: twice the changes that a member may hold in memory before it writes them
-/// there (`IMAGE_DIRTY_BYTES_MAX` of the node).
+/// Disk space reserved for the on-disk state, in addition to the log and snapshots.
 const IMAGE_ROOM_BYTES: u64 = 512 << 20;
 
-/// A member or its node's kubelet restarts within this time, so a shorter wait would replace healthy members.
+/// A member or kubelet can take this long to restart, so a shorter delay would replace healthy members.
 pub const REPLACEMENT_AFTER_SECONDS_MIN: u64 = 10;
 pub const REPLACEMENT_AFTER_SECONDS_MAX: u64 = 24 * 3600;
-/// `status.replacements` keeps this many times.
+/// Also the capacity of `status.replacements`.
 pub const REPLACEMENTS_PER_HOUR_MAX: i32 = 10;
 
 fn volume_bytes_min(log_budget_bytes: u64) -> u64 {
@@ -45,7 +42,7 @@ fn volume_bytes_min(log_budget_bytes: u64) -> u64 {
         .saturating_add(IMAGE_ROOM_BYTES)
 }
 
-/// A broken rule: the path of the field, and how to correct it.
+/// A violated rule: the path of the field, and how to fix it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     pub field: Cow<'static, str>,
@@ -59,7 +56,7 @@ impl std::fmt::Display for Violation {
 }
 
 impl Violation {
-    /// Whether the violation stops only the cluster's backups.
+    /// Whether the violation blocks only backups.
     fn is_of_backups(&self) -> bool {
         self.field.starts_with(OF_BACKUPS)
     }
@@ -67,7 +64,7 @@ impl Violation {
 
 const OF_BACKUPS: &str = "spec.backup.";
 
-/// The schema node that carries a rule.
+/// The schema node that a rule is attached to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
     /// The whole object. Only here can CEL see `metadata.name`.
@@ -75,27 +72,25 @@ pub enum Scope {
     Spec,
 }
 
-/// One rule in its two forms.
+/// A validation rule, in CEL and in Rust.
 pub struct Rule {
     pub scope: Scope,
-    /// The field that the violation reports.
     pub field: &'static str,
-    /// CEL expression that is true when the object keeps the rule. It may name a pattern of
-    /// [`crate::schedule::patterns`].
+    /// True if the object is valid. It may contain the placeholders of [`crate::schedule::patterns`].
     pub cel: &'static str,
     pub message: &'static str,
-    /// The same rule as `cel`, in Rust. The old object exists only on updates.
+    /// The same check in Rust. `old` is set only on updates.
     keeps: fn(new: &TaskStoreCluster, old: Option<&TaskStoreCluster>) -> bool,
 }
 
-/// Whether the store has begun, so that its volumes hold data. Before that, `spec.storage` can be corrected.
+/// Until the store is initialized its volumes hold no data, so `spec.storage` can still be corrected.
 fn has_begun(cluster: &TaskStoreCluster) -> bool {
     let status = cluster.status.as_ref();
     let identity = status.and_then(|status| status.identity.as_ref());
     identity.is_some_and(|identity| identity.initialized)
 }
 
-/// A CEL rule that holds from then on.
+/// A CEL rule that applies only once the store is initialized.
 macro_rules! once_begun {
     ($rule:literal) => {
         concat!(
@@ -106,13 +101,14 @@ macro_rules! once_begun {
     };
 }
 
-/// The rules that the schema's own bounds cannot express.
+/// The rules that the schema cannot express, or would report unhelpfully: an `enum` for `replicas` would not explain
+/// why 4 is rejected.
 pub const RULES: &[Rule] = &[
     Rule {
         scope: Scope::Object,
         field: "metadata.name",
         cel: "size(self.metadata.name) <= 46",
-        message: "metadata.name must have at most 46 characters: names of pods and Services are made from it and hold 63",
+        message: "metadata.name must be at most 46 characters: pod and Service names are derived from it and limited to 63",
         keeps: |new, _| new.name_any().chars().count() <= CLUSTER_NAME_CHARS_MAX,
     },
     Rule {
@@ -126,14 +122,14 @@ pub const RULES: &[Rule] = &[
         scope: Scope::Object,
         field: "metadata.name",
         cel: "!self.metadata.name.endsWith('-peers')",
-        message: "metadata.name must not end with '-peers': the peer Service of another cluster may have that name",
+        message: "metadata.name must not end with '-peers': it could collide with another cluster's headless Service",
         keeps: |new, _| !new.name_any().ends_with("-peers"),
     },
     Rule {
         scope: Scope::Object,
         field: "spec.tls.secretName",
         cel: "!has(self.spec.tls) || !has(self.spec.tls.secretName) || !self.spec.tls.secretName.startsWith(self.metadata.name) || !self.spec.tls.secretName.substring(size(self.metadata.name)).matches('^-(ca|client-tls|[0-9]+-[0-9]+-tls)$')",
-        message: "spec.tls.secretName must not be a Secret that the operator makes for this cluster; leave it out to use the cluster's own CA",
+        message: "spec.tls.secretName must not be a Secret that the operator manages for this cluster; omit it to use the cluster's own CA",
         keeps: |new, _| {
             let secret = new.spec.tls.secret_name.as_deref();
             !secret.is_some_and(|secret| is_own_secret(&new.name_any(), secret))
@@ -143,7 +139,7 @@ pub const RULES: &[Rule] = &[
         scope: Scope::Spec,
         field: "spec.replicas",
         cel: "self.replicas in [0, 1, 3, 5, 7]",
-        message: "replicas must be 1, 3, 5 or 7: an even number of voters survives no more failures than the odd number below it",
+        message: "replicas must be 1, 3, 5 or 7: an even number of voters tolerates no more failures than the odd number below it",
         keeps: |new, _| [0, 1, 3, 5, 7].contains(&new.spec.replicas),
     },
     Rule {
@@ -167,7 +163,7 @@ pub const RULES: &[Rule] = &[
         scope: Scope::Spec,
         field: "spec.storage.size",
         cel: "isQuantity(string(self.storage.size)) && (!isQuantity(string(self.storage.logBudget)) || quantity(string(self.storage.size)).compareTo(quantity(string(self.storage.logBudget)).add(quantity(string(self.storage.logBudget))).add(quantity('512Mi'))) >= 0)",
-        message: "storage.size must be a quantity of at least twice storage.logBudget plus 512Mi: snapshots need as much space as the log, and the state on disk needs the rest",
+        message: "storage.size must be a quantity of at least twice storage.logBudget plus 512Mi: snapshots need as much space as the log, and the on-disk state needs the rest",
         keeps: |new, _| {
             let storage = &new.spec.storage;
             match (
@@ -186,7 +182,7 @@ pub const RULES: &[Rule] = &[
         cel: once_begun!(
             "!isQuantity(string(self.spec.storage.size)) || !isQuantity(string(oldSelf.spec.storage.size)) || quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.spec.storage.size))) >= 0"
         ),
-        message: "storage.size may only grow: a volume cannot be made smaller; a backup can be restored into a cluster with smaller ones",
+        message: "storage.size cannot be decreased: to shrink the volumes, restore a backup into a new cluster",
         keeps: |new, old| {
             old.filter(|old| has_begun(old)).is_none_or(|old| {
                 quantity::compare(&new.spec.storage.size, &old.spec.storage.size)
@@ -200,7 +196,7 @@ pub const RULES: &[Rule] = &[
         cel: once_begun!(
             "has(self.spec.storage.className) == has(oldSelf.spec.storage.className) && (!has(self.spec.storage.className) || self.spec.storage.className == oldSelf.spec.storage.className)"
         ),
-        message: "storage.className may not change: a volume cannot change its class; a backup can be restored into a cluster with another one",
+        message: "storage.className is immutable once the store is initialized: to change it, restore a backup into a new cluster",
         keeps: |new, old| {
             let old = old.filter(|old| has_begun(old));
             old.is_none_or(|old| new.spec.storage.class_name == old.spec.storage.class_name)
@@ -210,7 +206,7 @@ pub const RULES: &[Rule] = &[
         scope: Scope::Object,
         field: "spec.storage.accessMode",
         cel: once_begun!("self.spec.storage.accessMode == oldSelf.spec.storage.accessMode"),
-        message: "storage.accessMode may not change: a volume cannot change how it is mounted; a backup can be restored into a cluster with another one",
+        message: "storage.accessMode is immutable once the store is initialized: to change it, restore a backup into a new cluster",
         keeps: |new, old| {
             let old = old.filter(|old| has_begun(old));
             old.is_none_or(|old| new.spec.storage.access_mode == old.spec.storage.access_mode)
@@ -222,7 +218,7 @@ pub const RULES: &[Rule] = &[
         cel: once_begun!(
             "!isQuantity(string(self.spec.storage.logBudget)) || !isQuantity(string(oldSelf.spec.storage.logBudget)) || quantity(string(self.spec.storage.logBudget)).compareTo(quantity(string(oldSelf.spec.storage.logBudget))) == 0"
         ),
-        message: "storage.logBudget may not change: the log's disk is reserved when a volume is formatted; a backup can be restored into a cluster with another one",
+        message: "storage.logBudget is immutable once the store is initialized: to change it, restore a backup into a new cluster",
         keeps: |new, old| {
             old.filter(|old| has_begun(old)).is_none_or(|old| {
                 let order =
@@ -235,21 +231,21 @@ pub const RULES: &[Rule] = &[
         scope: Scope::Spec,
         field: "spec.restoredBy",
         cel: "has(self.restoredBy) == has(oldSelf.restoredBy) && (!has(self.restoredBy) || self.restoredBy == oldSelf.restoredBy)",
-        message: "restoredBy may not change: it only applies when a cluster first starts",
+        message: "restoredBy is immutable: it only applies when a cluster first starts",
         keeps: |new, old| old.is_none_or(|old| new.spec.restored_by == old.spec.restored_by),
     },
     Rule {
         scope: Scope::Spec,
         field: "spec.recovery.fromClaims",
         cel: "!has(self.restoredBy) || !has(self.recovery.fromClaims) || size(self.recovery.fromClaims) == 0",
-        message: "recovery.fromClaims is not allowed with restoredBy: a store begins with volumes or with a backup",
+        message: "recovery.fromClaims is not allowed with restoredBy: a cluster starts from either existing volumes or a backup",
         keeps: |new, _| new.spec.restored_by.is_none() || new.spec.recovery.from_claims.is_empty(),
     },
     Rule {
         scope: Scope::Spec,
         field: "spec.backup.drillEvery",
         cel: "!has(self.backup) || (self.backup.drillEvery.matches('^([0-9]{1,5}h)?([0-9]{1,5}m)?([0-9]{1,5}s)?$') && duration(self.backup.drillEvery) >= duration('1m') && duration(self.backup.drillEvery) <= duration('8760h'))",
-        message: "backup.drillEvery must be hours, minutes and seconds like 30m or 24h, from 1m to 8760h",
+        message: "backup.drillEvery must be a duration from 1m to 8760h, such as 30m or 24h (units: h, m, s)",
         keeps: |new, _| {
             backup::of(new).is_none_or(|policy| {
                 duration::seconds(&policy.drill_every)
@@ -261,7 +257,7 @@ pub const RULES: &[Rule] = &[
         scope: Scope::Spec,
         field: "spec.replacement.after",
         cel: "self.replacement.after != '' && self.replacement.after.matches('^([0-9]{1,5}h)?([0-9]{1,5}m)?([0-9]{1,5}s)?$') && duration(self.replacement.after) >= duration('10s') && duration(self.replacement.after) <= duration('24h')",
-        message: "replacement.after must be hours, minutes and seconds like 90s or 1h30m, from 10s to 24h: in a shorter time, a restart would count as a loss",
+        message: "replacement.after must be a duration from 10s to 24h, such as 90s or 1h30m (units: h, m, s)",
         keeps: |new, _| {
             duration::seconds(&new.spec.replacement.after).is_some_and(|seconds| {
                 (REPLACEMENT_AFTER_SECONDS_MIN..=REPLACEMENT_AFTER_SECONDS_MAX).contains(&seconds)
@@ -272,7 +268,7 @@ pub const RULES: &[Rule] = &[
         scope: Scope::Spec,
         field: "spec.replacement.maxPerHour",
         cel: "self.replacement.maxPerHour >= 1 && self.replacement.maxPerHour <= 10",
-        message: "replacement.maxPerHour must be 1 to 10",
+        message: "replacement.maxPerHour must be between 1 and 10",
         keeps: |new, _| {
             (1..=REPLACEMENTS_PER_HOUR_MAX).contains(&new.spec.replacement.max_per_hour)
         },
@@ -281,21 +277,21 @@ pub const RULES: &[Rule] = &[
         scope: Scope::Spec,
         field: "spec.resources.requests",
         cel: "!has(self.resources.requests.memory) || !has(self.resources.limits) || !has(self.resources.limits.memory) || !isQuantity(string(self.resources.requests.memory)) || !isQuantity(string(self.resources.limits.memory)) || quantity(string(self.resources.requests.memory)).compareTo(quantity(string(self.resources.limits.memory))) <= 0",
-        message: "resources.requests: memory must not be above resources.limits",
+        message: "resources.requests: memory must not exceed resources.limits",
         keeps: |new, _| resources::is_within_limit(&new.spec.resources, "memory"),
     },
     Rule {
         scope: Scope::Spec,
         field: "spec.resources.requests",
         cel: "!has(self.resources.requests.ephemeral__dash__storage) || !has(self.resources.limits) || !has(self.resources.limits.ephemeral__dash__storage) || !isQuantity(string(self.resources.requests.ephemeral__dash__storage)) || !isQuantity(string(self.resources.limits.ephemeral__dash__storage)) || quantity(string(self.resources.requests.ephemeral__dash__storage)).compareTo(quantity(string(self.resources.limits.ephemeral__dash__storage))) <= 0",
-        message: "resources.requests: ephemeral-storage must not be above resources.limits",
+        message: "resources.requests: ephemeral-storage must not exceed resources.limits",
         keeps: |new, _| resources::is_within_limit(&new.spec.resources, "ephemeral-storage"),
     },
     Rule {
         scope: Scope::Spec,
         field: "spec.backup.destination.url",
         cel: "!has(self.backup) || self.backup.destination.url.matches('^((s3|gs|azure)://(.|\\n)+|file:///backups(/[0-9A-Za-z_-][0-9A-Za-z._-]*)*)$')",
-        message: "backup.destination.url must be s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///backups/folder",
+        message: "backup.destination.url must be s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///backups/path",
         keeps: |new, _| {
             let url = backup::of(new).map(|policy| policy.destination.url.as_str());
             url.is_none_or(backup::is_url)
@@ -305,7 +301,7 @@ pub const RULES: &[Rule] = &[
         scope: Scope::Spec,
         field: "spec.backup.destination.account",
         cel: "!has(self.backup) || (self.backup.destination.url.startsWith('azure://') ? has(self.backup.destination.account) || has(self.backup.destination.credentials) : !has(self.backup.destination.account))",
-        message: "backup.destination.account is required for azure://, unless the Secret in credentials names the account, and for nothing else",
+        message: "backup.destination.account is required for azure:// unless the credentials Secret provides it, and not allowed otherwise",
         keeps: |new, _| {
             backup::of(new).is_none_or(|policy| backup::has_its_account(&policy.destination))
         },
@@ -314,7 +310,7 @@ pub const RULES: &[Rule] = &[
         scope: Scope::Spec,
         field: "spec.backup.destination.volumeClaim",
         cel: "!has(self.backup) || has(self.backup.destination.volumeClaim) == self.backup.destination.url.startsWith('file://')",
-        message: "backup.destination.volumeClaim is required for file:// and for nothing else",
+        message: "backup.destination.volumeClaim is required for file:// and not allowed otherwise",
         keeps: |new, _| {
             backup::of(new).is_none_or(|policy| backup::has_its_volume(&policy.destination))
         },
@@ -323,7 +319,7 @@ pub const RULES: &[Rule] = &[
         scope: Scope::Spec,
         field: "spec.backup.destination.endpoint",
         cel: "!has(self.backup) || !has(self.backup.destination.endpoint) || (self.backup.destination.endpoint.matches('^https?://[^/?#@]+/?$') && !self.backup.destination.url.startsWith('file://'))",
-        message: "backup.destination.endpoint must be http:// or https://, a host and a port, and is not allowed for file:///",
+        message: "backup.destination.endpoint must be http(s)://host[:port], and is not allowed for file://",
         keeps: |new, _| {
             backup::of(new).is_none_or(|policy| backup::has_good_endpoint(&policy.destination))
         },
@@ -332,7 +328,7 @@ pub const RULES: &[Rule] = &[
         scope: Scope::Spec,
         field: "spec.backup.destination.encryptionKeys",
         cel: "!has(self.backup) || !has(self.backup.destination.encryptionKeys) || !has(self.backup.destination.credentials) || self.backup.destination.encryptionKeys.name != self.backup.destination.credentials.name",
-        message: "backup.destination.encryptionKeys must be another Secret than credentials: each of its values is a key",
+        message: "backup.destination.encryptionKeys must be a different Secret from credentials: every value in it is used as a key",
         keeps: |new, _| {
             backup::of(new).is_none_or(|policy| {
                 let keys = policy.destination.encryption_keys.as_ref();
@@ -344,21 +340,21 @@ pub const RULES: &[Rule] = &[
         scope: Scope::Spec,
         field: "spec.backup.schedule",
         cel: "!has(self.backup) || (self.backup.schedule.matches('$fields') && !self.backup.schedule.matches('$backwards'))",
-        message: "backup.schedule must be five fields, like 0 3 * * *: minute 0-59, hour 0-23, day of month 1-31, month 1-12 or JAN-DEC, day of week 0-7 or SUN-SAT; a range runs upwards, and some day must be like that",
+        message: "backup.schedule must be a cron expression with five fields, such as 0 3 * * *: minute 0-59, hour 0-23, day of month 1-31, month 1-12 or JAN-DEC, day of week 0-7 or SUN-SAT; ranges must ascend, and the date must exist",
         keeps: |new, _| backup::malformed(new) != Some(Malformed::Fields),
     },
     Rule {
         scope: Scope::Spec,
         field: "spec.backup.timeZone",
         cel: "!has(self.backup) || self.backup.timeZone.matches('$zones')",
-        message: "backup.timeZone must be a name of the IANA database, like Europe/Berlin or UTC",
+        message: "backup.timeZone must be an IANA time zone, such as Europe/Berlin or UTC",
         keeps: |new, _| backup::malformed(new) != Some(Malformed::Zone),
     },
     Rule {
         scope: Scope::Spec,
         field: "spec.backup.keep.count",
         cel: "!has(self.backup) || (self.backup.keep.count >= 1 && self.backup.keep.count <= 1000)",
-        message: "backup.keep.count must be 1 to 1000",
+        message: "backup.keep.count must be between 1 and 1000",
         keeps: |new, _| {
             backup::of(new).is_none_or(|policy| (1..=BACKUPS_KEPT_MAX).contains(&policy.keep.count))
         },
@@ -367,7 +363,7 @@ pub const RULES: &[Rule] = &[
         scope: Scope::Spec,
         field: "spec.backup.keep.days",
         cel: "!has(self.backup) || !has(self.backup.keep.days) || (self.backup.keep.days >= 1 && self.backup.keep.days <= 3650)",
-        message: "backup.keep.days must be 1 to 3650",
+        message: "backup.keep.days must be between 1 and 3650",
         keeps: |new, _| {
             let days = backup::of(new).and_then(|policy| policy.keep.days);
             days.is_none_or(|days| (1..=BACKUP_DAYS_MAX).contains(&days))
@@ -387,14 +383,13 @@ pub const RULES: &[Rule] = &[
     },
 ];
 
-/// Lowest allowed limit of a backup's speed. Below it, even a small store would take days.
+/// Below this, even a small store would take days to back up.
 pub const BACKUP_BYTES_PER_SECOND_MIN: u64 = 64 << 10;
-/// The upper bounds of the fields in `spec.backup.keep`.
 pub const BACKUPS_KEPT_MAX: i32 = 1000;
 pub const BACKUP_DAYS_MAX: i32 = 3650;
 
-/// Returns every rule that the object breaks, in the order of [`RULES`]. With `old`, the transition rules are
-/// checked too. Problems with compute resources and the pod template follow, which no CEL rule can express.
+/// Returns all violations: those of [`RULES`] in order, then those that CEL cannot check. With `old`, transition rules
+/// are checked too.
 pub fn validate(new: &TaskStoreCluster, old: Option<&TaskStoreCluster>) -> Vec<Violation> {
     let mut violations = broken(RULES.iter(), new, old);
     violations.extend(resources::violations(&new.spec.resources));
@@ -402,15 +397,14 @@ pub fn validate(new: &TaskStoreCluster, old: Option<&TaskStoreCluster>) -> Vec<V
     violations
 }
 
-/// Returns the violations that stop the operator from managing the cluster. Violations that stop only backups are left
-/// out.
+/// Returns the violations that block reconciliation. Invalid backup settings do not.
 pub fn obstacles(cluster: &TaskStoreCluster) -> Vec<Violation> {
     let mut violations = validate(cluster, None);
     violations.retain(|violation| !violation.is_of_backups());
     violations
 }
 
-/// Returns the violations that stop only the cluster's backups.
+/// Returns the violations that block only backups.
 pub fn obstacles_to_backups(cluster: &TaskStoreCluster) -> Vec<Violation> {
     let of_backups = RULES.iter();
     let of_backups = of_backups.filter(|rule| rule.field.starts_with(OF_BACKUPS));

@@ -1,4 +1,4 @@
-//! Checks that the committed CRDs match the types and keep the promises of the `schema` module.
+//! Checks the generated CRDs and their reference page: they are up to date, and their schemas are well formed.
 
 use serde_json::Value;
 
@@ -17,6 +17,32 @@ fn the_committed_crds_are_what_the_types_give() {
             definition.file
         );
     }
+}
+
+#[test]
+fn reference_page_is_up_to_date() {
+    let page = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/crds.md");
+    assert!(
+        std::fs::read_to_string(page).unwrap() == crds::reference::markdown(),
+        "docs/crds.md is out of date: cargo run -p taskstore-crds --bin crdgen"
+    );
+}
+
+#[test]
+fn reference_page_has_a_row_for_every_field() {
+    let page = crds::reference::markdown();
+    every_node(|path, node| {
+        if is_own(path) && !path.ends_with("[]") {
+            let field = path.splitn(3, '.').last().unwrap();
+            let about = node["description"].as_str().unwrap().replace('\n', " ");
+            let is_row = |line: &str| {
+                line.starts_with(&format!("| `{field}` |"))
+                    && line.ends_with(&format!("| {about} |"))
+                    && line.matches('|').count() == 5
+            };
+            assert!(page.lines().any(is_row), "{path} has no valid row");
+        }
+    });
 }
 
 #[test]
@@ -60,8 +86,7 @@ fn every_node(mut check: impl FnMut(&str, &Value)) {
     assert!(nodes > 100, "only {nodes} nodes were walked");
 }
 
-/// The API server must refuse numbers that the types cannot hold: one unreadable object would hide all others from
-/// programs that list them.
+/// The API server must reject numbers that overflow our types: one such object would break listing for all.
 #[test]
 fn every_number_that_is_let_in_fits_its_type() {
     every_node(|path, node| {
@@ -115,8 +140,7 @@ fn nothing_is_nullable_and_no_bound_is_a_float() {
     });
 }
 
-/// `spec` itself has no default: the API server validates a default before it fills in the fields, and the rules
-/// need fields that are missing then.
+/// `spec` itself has no default: the API server validates a default before defaulting its fields, which the rules need.
 #[test]
 fn objects_that_hold_defaults_default_to_an_empty_object() {
     every_node(|path, node| {
@@ -141,7 +165,7 @@ fn every_object_begins_with_a_generation_that_nobody_has_observed() {
     }
 }
 
-/// Whether we write the field's description. Types embedded from Kubernetes bring their own.
+/// Excludes the fields of embedded Kubernetes types, which have their own descriptions.
 fn is_own(path: &str) -> bool {
     let embedded = ["affinity.", "tolerations[]", "conditions[]"];
     let is_below = path.starts_with(".spec.") || path.starts_with(".status.");
@@ -165,7 +189,7 @@ fn every_setting_says_its_default_and_whether_it_may_change() {
         let is_setting = is_own(path) && path.starts_with(".spec.") && !path.contains("[]");
         if is_setting && node["properties"].is_null() {
             let words = node["description"].as_str().unwrap_or_default();
-            for either in [["Default", "default"], ["May ", "Never changes"]] {
+            for either in [&["Defaults to", "Optional.", "Required"][..], &["Mutable", "Immutable"]] {
                 assert!(
                     either.iter().any(|word| words.contains(word)),
                     "{path} does not say {either:?}: {words}"

@@ -1,4 +1,4 @@
-//! Runs the table of `validate::cases` against the pure function, and checks the examples.
+//! Runs `validate::cases` against the Rust rules, and checks the examples.
 
 use crds::validate::cases::{Case, Verdict, cases};
 use crds::validate::{obstacles, obstacles_to_backups, restore};
@@ -147,7 +147,7 @@ fn what_is_wrong_with_backups_stops_backups_alone() {
 
 #[test]
 fn a_number_is_taken_where_a_quantity_is_asked_for() {
-    for (name, expected) in [("processors as a number", "1"), ("half a processor", "0.5")] {
+    for (name, expected) in [("CPU as an integer", "1"), ("fractional CPU", "0.5")] {
         let case = cases().into_iter().find(|case| case.name == name).unwrap();
         let requests = parse(&case.new).unwrap().spec.resources.requests;
         assert_eq!(requests["cpu"].0, expected);

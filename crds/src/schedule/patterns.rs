@@ -1,5 +1,5 @@
-//! Regular expressions with which the API server checks schedules. They accept the same texts as `Schedule::parse`,
-//! except that they let in days that never come. The rules of the CRD name them `$fields`, `$backwards` and `$zones`.
+//! Regular expressions for the CEL rules on schedules. They accept what `Schedule::parse` accepts, plus dates that
+//! never occur. Rules refer to them as `$fields`, `$backwards` and `$zones`.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +10,7 @@ const MONTHS: [&str; 12] = [
 ];
 const DAYS: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
 
-/// Returns the rule with its patterns in place of their names. No pattern contains a quote or a backslash, because CEL
-/// would interpret them.
+/// Expands the placeholders in a rule. No pattern contains a quote or a backslash, which CEL would interpret.
 pub fn written_out(rule: &str) -> String {
     let mut rule = rule.to_owned();
     for name in ["$fields", "$backwards", "$zones"] {
@@ -27,7 +26,7 @@ pub fn written_out(rule: &str) -> String {
     rule
 }
 
-/// Returns the pattern of five cron fields, each within its range.
+/// Matches five cron fields, each within its range.
 pub fn fields() -> String {
     let day = "0*([1-9]|[12][0-9]|3[01])";
     let month = "0*([1-9]|1[0-2])";
@@ -44,13 +43,13 @@ pub fn fields() -> String {
     format!("^{space}*{}{space}*$", five.join(&format!("{space}+")))
 }
 
-/// Returns the pattern of one field: a list of values, ranges and steps. `more` adds forms that only this field allows.
+/// Matches one field: a list of values, ranges and steps. `more` adds forms specific to the field.
 fn field(value: &str, step: &str, more: &str) -> String {
     let item = format!("(([*]|{value}(-{value})?)(/{step})?{more})");
     format!("{item}(,{item})*")
 }
 
-/// Returns the pattern of a range that ends before it begins, like `22-6` or `FRI-MON`. Cron does not allow them.
+/// Matches a descending range, such as `22-6` or `FRI-MON`, which cron does not allow.
 pub fn backwards() -> String {
     let mut numbers = vec!["[1-9][0-9]-0*[0-9]".to_owned()];
     for tens in 2..=5 {
@@ -71,7 +70,7 @@ pub fn backwards() -> String {
     format!("(?i)(^|[,[:space:]])({ranges})([,/[:space:]]|$)")
 }
 
-/// Returns the pattern of all names in the operator's time zone database.
+/// Matches every name in the bundled time zone database.
 pub fn zones() -> String {
     let mut areas = BTreeMap::<String, Vec<String>>::new();
     let mut alone = Vec::new();
@@ -149,7 +148,7 @@ mod tests {
             five[place] = value;
             let schedule = five.join(" ");
             let is_taken = fields.is_match(&schedule) && !backwards.is_match(&schedule);
-            // The patterns accept days that never come, so the comparison is with the parser alone.
+            // The patterns accept dates that never occur, so compare with the parser alone.
             let line = cronexpr::parse_crontab(&format!("{schedule} UTC"));
             assert_eq!(is_taken, line.is_ok(), "{schedule}");
         };

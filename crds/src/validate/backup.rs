@@ -1,4 +1,4 @@
-//! Helpers for the rules about `spec.backup`.
+//! Helpers for the rules on backup destinations and schedules.
 
 use crate::backup_policy::BackupPolicy;
 use crate::cluster::TaskStoreCluster;
@@ -11,12 +11,11 @@ pub fn of(cluster: &TaskStoreCluster) -> Option<&BackupPolicy> {
     cluster.spec.backup.as_ref()
 }
 
-/// Returns the part of the schedule that is invalid, if any.
 pub fn malformed(cluster: &TaskStoreCluster) -> Option<Malformed> {
     of(cluster)?.schedule().err()
 }
 
-/// Whether the path consists of plain folder names, so that it cannot leave the volume.
+/// Accepts only plain directory names, so that the path cannot escape the volume.
 fn are_folders(path: &str) -> bool {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
     let is_folder =
@@ -25,7 +24,7 @@ fn are_folders(path: &str) -> bool {
     names.is_some_and(|names| names.split('/').all(is_folder))
 }
 
-/// Whether a storage account is given only for `azure://`, and there unless a Secret may name it.
+/// Only `azure://` takes an account, and requires it unless a Secret can provide it.
 pub fn has_its_account(destination: &Destination) -> bool {
     let has_account = destination.account.is_some();
     match destination.url.starts_with("azure://") {
@@ -34,7 +33,6 @@ pub fn has_its_account(destination: &Destination) -> bool {
     }
 }
 
-/// Whether a volume claim is given exactly for `file://` destinations.
 pub fn has_its_volume(destination: &Destination) -> bool {
     destination.volume_claim.is_some() == destination.url.starts_with("file://")
 }

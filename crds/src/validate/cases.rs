@@ -1,12 +1,12 @@
-//! The table of cases that both forms of the rules must agree on. This crate's tests run it against the pure
-//! function, and the e2e stories against a real API server.
+//! Test cases that the CEL and Rust rules must agree on. This crate's tests run them against the Rust rules, and an e2e
+//! test runs them against a real API server.
 
 use serde_json::{Value, json};
 
 /// An object to send, and the expected verdict.
 pub struct Case {
     pub name: &'static str,
-    /// The object before the update; none for a create.
+    /// The object before an update. `None` for a create.
     pub old: Option<Value>,
     pub new: Value,
     pub verdict: Verdict,
@@ -15,17 +15,16 @@ pub struct Case {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Accepted,
-    /// Refused by one of our rules: the field, and a part of the message.
+    /// Rejected by one of our rules, with a message that contains `message`.
     Refused {
         field: &'static str,
         message: &'static str,
     },
-    /// Refused by the schema's own bounds and types, with the API server's message: the field.
+    /// Rejected by the schema's types and limits.
     OutOfSchema {
         field: &'static str,
     },
-    /// The API server accepts the object, because it cannot check this rule, and the operator refuses it. Holds the
-    /// field and a part of the message.
+    /// Accepted by the API server, which cannot check this rule, and rejected by the operator.
     RefusedLater {
         field: &'static str,
         message: &'static str,
@@ -33,8 +32,7 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    /// Whether an API server's answer is the expected one. `refusal` is its message, or none if it accepted the
-    /// object.
+    /// `rejection` is the API server's error message, or `None` if it accepted the object.
     pub fn is_met_by(self, refusal: Option<&str>) -> bool {
         let last = |field: &'static str| field.rsplit('.').next().unwrap_or(field);
         match (self, refusal) {
@@ -78,7 +76,7 @@ fn creates() -> Vec<Case> {
     };
     let secret = Refused {
         field: "spec.tls.secretName",
-        message: "a Secret that the operator makes",
+        message: "a Secret that the operator manages",
     };
     let after = Refused {
         field: "spec.replacement.after",
@@ -86,7 +84,7 @@ fn creates() -> Vec<Case> {
     };
     let per_hour = Refused {
         field: "spec.replacement.maxPerHour",
-        message: "must be 1 to 10",
+        message: "between 1 and 10",
     };
     vec![
         create("an empty spec", json!({}), Accepted),
@@ -107,7 +105,7 @@ fn creates() -> Vec<Case> {
             },
         ),
         create(
-            "rules of access",
+            "access rules",
             json!({"access": {"tokensSecretName": "tokens", "rules": [
                 {"to": [{"serviceAccount": "web", "namespace": "shop"}], "may": ["Create", "Read"],
                  "queues": ["mail", "reports-*"]},
@@ -116,9 +114,9 @@ fn creates() -> Vec<Case> {
             ]}}),
             Accepted,
         ),
-        create("nobody may do anything", json!({"access": {}}), Accepted),
+        create("access without rules", json!({"access": {}}), Accepted),
         create(
-            "a star within a name",
+            "a wildcard inside a queue name",
             json!({"access": {"rules": [{"to": [{"token": "a"}], "may": ["Read"], "queues": ["a*b"]}]}}),
             OutOfSchema {
                 field: "spec.access.rules[0].queues",
@@ -132,14 +130,14 @@ fn creates() -> Vec<Case> {
             },
         ),
         create(
-            "a caller that is two",
+            "a subject with two identities",
             json!({"access": {"rules": [{"to": [{"token": "a", "certificate": "b"}], "may": ["Read"]}]}}),
             OutOfSchema {
                 field: "spec.access.rules[0].to",
             },
         ),
         create(
-            "rules of access for members beside an app",
+            "access rules in sidecar mode",
             json!({"access": {}, "template": {"spec": {"containers": [{"name": "app", "image": "app:1"}]}}}),
             Accepted,
         ),
@@ -161,7 +159,7 @@ fn creates() -> Vec<Case> {
             replicas,
         ),
         create(
-            "replicas in words",
+            "replicas as free text",
             json!({"replicas": "three"}),
             OutOfSchema {
                 field: "spec.replicas",
@@ -187,7 +185,7 @@ fn creates() -> Vec<Case> {
             Accepted,
         ),
         create(
-            "a storage size that is no quantity",
+            "a storage size that is not a quantity",
             json!({"storage": {"size": "10 gigs"}}),
             size,
         ),
@@ -212,12 +210,12 @@ fn creates() -> Vec<Case> {
             Accepted,
         ),
         create(
-            "a log budget below its bound",
+            "a log budget below the minimum",
             json!({"storage": {"logBudget": "255Mi"}}),
             budget,
         ),
         create(
-            "a log budget that is no quantity",
+            "a log budget that is not a quantity",
             json!({"storage": {"logBudget": "lots"}}),
             budget,
         ),
@@ -229,7 +227,7 @@ fn creates() -> Vec<Case> {
             },
         ),
         create(
-            "volumes that go with the cluster",
+            "volumes deleted with the cluster",
             json!({"storage": {"whenDeleted": "Delete", "whenScaled": "Delete"}}),
             Accepted,
         ),
@@ -266,19 +264,19 @@ fn creates() -> Vec<Case> {
             secret,
         ),
         create(
-            "clients that are known by the CA of the port's own certificate",
+            "a client CA from the server certificate's Secret",
             json!({"tls": {"secretName": "web", "clientCaSecretName": "web"}}),
             Accepted,
         ),
         create(
-            "clients that are known by a Secret without a name",
+            "an empty client CA Secret name",
             json!({"tls": {"clientCaSecretName": ""}}),
             OutOfSchema {
                 field: "spec.tls.clientCaSecretName",
             },
         ),
         create(
-            "a word to replace the CA, which is none",
+            "an empty CA rotation value",
             json!({"tls": {"rotate": ""}}),
             OutOfSchema {
                 field: "spec.tls.rotate",
@@ -302,7 +300,7 @@ fn creates() -> Vec<Case> {
             Accepted,
         ),
         create(
-            "the latest replacement",
+            "the longest replacement delay",
             json!({"replacement": {"after": "23h59m60s"}}),
             Accepted,
         ),
@@ -317,12 +315,12 @@ fn creates() -> Vec<Case> {
             after,
         ),
         create(
-            "a replacement after no time at all",
+            "an empty replacement delay",
             json!({"replacement": {"after": ""}}),
             after,
         ),
         create(
-            "a replacement after a time in words",
+            "a replacement after a time as free text",
             json!({"replacement": {"after": "five minutes"}}),
             after,
         ),
@@ -332,17 +330,17 @@ fn creates() -> Vec<Case> {
             after,
         ),
         create(
-            "no replacement within an hour",
+            "zero replacements per hour",
             json!({"replacement": {"maxPerHour": 0}}),
             per_hour,
         ),
         create(
-            "more replacements an hour than are remembered",
+            "too many replacements per hour",
             json!({"replacement": {"maxPerHour": 11}}),
             per_hour,
         ),
         create(
-            "paused in words",
+            "paused as free text",
             json!({"paused": "yes"}),
             OutOfSchema {
                 field: "spec.paused",
@@ -384,19 +382,19 @@ fn creates() -> Vec<Case> {
 fn changes() -> Vec<Case> {
     let shrunk = Refused {
         field: "spec.storage.size",
-        message: "may only grow",
+        message: "cannot be decreased",
     };
     let class = Refused {
         field: "spec.storage.className",
-        message: "may not change",
+        message: "is immutable",
     };
     let mode = Refused {
         field: "spec.storage.accessMode",
-        message: "may not change",
+        message: "is immutable",
     };
     let budget = Refused {
         field: "spec.storage.logBudget",
-        message: "may not change",
+        message: "is immutable",
     };
     let replicas = Refused {
         field: "spec.replicas",
@@ -405,16 +403,16 @@ fn changes() -> Vec<Case> {
     let storage = |storage: Value| json!({"storage": storage});
     vec![
         change(
-            "beginning anew",
+            "removing restoredBy",
             json!({"restoredBy": "r"}),
             json!({}),
             Refused {
                 field: "spec.restoredBy",
-                message: "may not change",
+                message: "is immutable",
             },
         ),
         create(
-            "a restored store that also begins with a claim",
+            "restoredBy together with fromClaims",
             json!({"restoredBy": "r", "recovery": {"fromClaims": ["came-back"]}}),
             Refused {
                 field: "spec.recovery.fromClaims",
@@ -422,7 +420,7 @@ fn changes() -> Vec<Case> {
             },
         ),
         create(
-            "a store that begins with claims",
+            "recovery from PVCs",
             json!({"recovery": {"fromClaims": ["came-back", "jobs-1-2"]}}),
             Accepted,
         ),
@@ -487,7 +485,7 @@ fn changes() -> Vec<Case> {
             class,
         ),
         correction(
-            "another class, size, access mode and log budget before the store has begun",
+            "another class, size, access mode and log budget before initialization",
             storage(json!({"className": "fast-sdd", "size": "20Gi"})),
             storage(json!({
                 "className": "fast-ssd", "size": "5Gi", "accessMode": "ReadWriteOncePod", "logBudget": "2Gi",
@@ -513,19 +511,19 @@ fn changes() -> Vec<Case> {
             Accepted,
         ),
         change(
-            "a certificate of one's own",
+            "adding a custom certificate",
             json!({}),
             json!({"tls": {"secretName": "web"}}),
             Accepted,
         ),
         change(
-            "clients that must be known from now on",
+            "enabling mutual TLS",
             json!({}),
             json!({"tls": {"clientCaSecretName": "apps"}}),
             Accepted,
         ),
         change(
-            "another CA",
+            "another CA rotation",
             json!({"tls": {"rotate": "2026-12-17 leaked"}}),
             json!({"tls": {"rotate": "2026-12-18 leaked again"}}),
             Accepted,
@@ -537,7 +535,7 @@ fn changes() -> Vec<Case> {
             Accepted,
         ),
         change(
-            "a drain that nobody knows of",
+            "an unknown drain policy",
             json!({}),
             json!({"replacement": {"onDrain": "Move"}}),
             OutOfSchema {
@@ -546,7 +544,7 @@ fn changes() -> Vec<Case> {
         ),
         change("pausing", json!({}), json!({"paused": true}), Accepted),
         change(
-            "laying to rest",
+            "hibernating",
             json!({}),
             json!({"hibernated": true}),
             Accepted,
@@ -558,7 +556,7 @@ fn changes() -> Vec<Case> {
             Accepted,
         ),
         change(
-            "more fenced members than there can be",
+            "too many fenced members",
             json!({}),
             json!({"fenced": [1, 2, 3, 4, 5, 6, 7]}),
             OutOfSchema {
@@ -592,42 +590,42 @@ fn amounts() -> Vec<Case> {
         field: "spec.resources.requests.cpu",
     };
     vec![
-        cpu("processors as a number", json!(1), Accepted),
-        cpu("half a processor", json!(0.5), Accepted),
-        cpu("half a processor as a text", json!("0.5"), Accepted),
-        cpu("half a processor without its zero", json!(".5"), Accepted),
-        cpu("processors in thousandths", json!("500m"), Accepted),
-        cpu("processors in billionths", json!("+1500000000n"), Accepted),
-        cpu("processors with an exponent", json!("5e-1"), Accepted),
-        cpu("a negative number of processors", json!(-1), no_cpu),
-        cpu("a negative part of a processor", json!(-0.5), no_cpu),
-        cpu("a negative text of processors", json!("-1"), no_cpu),
-        cpu("a request that is no quantity", json!("much"), no_cpu),
-        cpu("processors, yes", json!(true), no_cpu),
-        cpu("a list of processors", json!([1]), no_cpu),
+        cpu("CPU as an integer", json!(1), Accepted),
+        cpu("fractional CPU", json!(0.5), Accepted),
+        cpu("fractional CPU as a string", json!("0.5"), Accepted),
+        cpu("fractional CPU without a leading zero", json!(".5"), Accepted),
+        cpu("CPU in millicores", json!("500m"), Accepted),
+        cpu("CPU in nanocores", json!("+1500000000n"), Accepted),
+        cpu("CPU with an exponent", json!("5e-1"), Accepted),
+        cpu("negative CPU", json!(-1), no_cpu),
+        cpu("negative fractional CPU", json!(-0.5), no_cpu),
+        cpu("negative CPU as a string", json!("-1"), no_cpu),
+        cpu("a request that is not a quantity", json!("much"), no_cpu),
+        cpu("CPU as a boolean", json!(true), no_cpu),
+        cpu("CPU as a list", json!([1]), no_cpu),
         requests(
             "memory with an exponent and a disk",
             json!({"memory": "1e9", "ephemeral-storage": "1.5Gi"}),
             Accepted,
         ),
         requests(
-            "memory in words",
+            "memory as free text",
             json!({"memory": "plenty"}),
             OutOfSchema {
                 field: "spec.resources.requests.memory",
             },
         ),
         requests(
-            "what only some nodes have",
+            "extended resources",
             json!({"nvidia.com/gpu": 1, "hugepages-2Mi": "64Mi"}),
             Accepted,
         ),
         requests(
-            "what only some nodes have, yes",
+            "an extended resource as a boolean",
             json!({"nvidia.com/gpu": true}),
             RefusedLater {
                 field: "spec.resources.requests",
-                message: "nvidia.com/gpu must be an amount",
+                message: "nvidia.com/gpu must be a non-negative quantity",
             },
         ),
         create(
@@ -640,7 +638,7 @@ fn amounts() -> Vec<Case> {
             json!({"resources": {"requests": {"cpu": 2}, "limits": {"cpu": 1.5}}}),
             RefusedLater {
                 field: "spec.resources.requests",
-                message: "cpu must not be above",
+                message: "cpu must not exceed",
             },
         ),
         create(
@@ -648,7 +646,7 @@ fn amounts() -> Vec<Case> {
             json!({"resources": {"limits": {"memory": "256Mi"}}}),
             Refused {
                 field: "spec.resources.requests",
-                message: "memory must not be above",
+                message: "memory must not exceed",
             },
         ),
         create(
@@ -659,7 +657,7 @@ fn amounts() -> Vec<Case> {
             }}),
             Refused {
                 field: "spec.resources.requests",
-                message: "ephemeral-storage must not be above",
+                message: "ephemeral-storage must not exceed",
             },
         ),
         create(
@@ -671,11 +669,11 @@ fn amounts() -> Vec<Case> {
             Accepted,
         ),
         create(
-            "a request above its limit for what only some nodes have",
+            "a request above its limit for an extended resource",
             json!({"resources": {"requests": {"nvidia.com/gpu": 2}, "limits": {"nvidia.com/gpu": 1}}}),
             RefusedLater {
                 field: "spec.resources.requests",
-                message: "nvidia.com/gpu must not be above",
+                message: "nvidia.com/gpu must not exceed",
             },
         ),
         create(
@@ -707,14 +705,14 @@ fn backups() -> Vec<Case> {
         "required for file://",
     );
     let account = refused("spec.backup.destination.account", "required for azure://");
-    let endpoint = refused("spec.backup.destination.endpoint", "http:// or https://");
+    let endpoint = refused("spec.backup.destination.endpoint", "http(s)://host[:port]");
     let schedule = refused("spec.backup.schedule", "five fields");
     let zone = refused("spec.backup.timeZone", "IANA");
-    let count = refused("spec.backup.keep.count", "1 to 1000");
-    let days = refused("spec.backup.keep.days", "1 to 3650");
+    let count = refused("spec.backup.keep.count", "between 1 and 1000");
+    let days = refused("spec.backup.keep.days", "between 1 and 3650");
     let slow = refused("spec.backup.bytesPerSecondMax", "at least 64Ki");
     vec![
-        with("backups by hand, and the log", json!({}), Accepted),
+        with("backups with defaults", json!({}), Accepted),
         with(
             "backups with everything",
             json!({
@@ -736,7 +734,7 @@ fn backups() -> Vec<Case> {
             },
         ),
         with(
-            "a destination of no kind",
+            "an unknown URL scheme",
             json!({"destination": {"url": "ftp://host/x"}}),
             url,
         ),
@@ -766,22 +764,22 @@ fn backups() -> Vec<Case> {
             account,
         ),
         with(
-            "a folder on a volume",
+            "a directory on a volume",
             json!({"destination": {"url": "file:///backups/a", "volumeClaim": {"name": "nfs"}}}),
             Accepted,
         ),
         with(
-            "a folder outside of the volume",
+            "a directory outside of the volume",
             json!({"destination": {"url": "file:///backups2", "volumeClaim": {"name": "nfs"}}}),
             url,
         ),
         with(
-            "a folder that leads out of the volume",
+            "a directory that escapes the volume",
             json!({"destination": {"url": "file:///backups/../data", "volumeClaim": {"name": "nfs"}}}),
             url,
         ),
         with(
-            "a folder without a volume",
+            "a directory without a volume",
             json!({"destination": {"url": "file:///backups"}}),
             claim,
         ),
@@ -796,7 +794,7 @@ fn backups() -> Vec<Case> {
             endpoint,
         ),
         with(
-            "an endpoint of a folder",
+            "an endpoint for a directory",
             json!({"destination": {
                 "url": "file:///backups", "volumeClaim": {"name": "nfs"}, "endpoint": "https://store",
             }}),
@@ -809,26 +807,26 @@ fn backups() -> Vec<Case> {
             Accepted,
         ),
         with(
-            "credentials for keys",
+            "one Secret for credentials and encryption keys",
             json!({"destination": {"url": "s3://bucket", "credentials": {"name": "bucket"},
                 "encryptionKeys": {"name": "bucket"}}}),
             refused(
                 "spec.backup.destination.encryptionKeys",
-                "another Secret than credentials",
+                "different Secret from credentials",
             ),
         ),
         with("a schedule of six fields", at("0 0 3 * * *"), schedule),
-        with("a schedule in words", at("@daily"), schedule),
+        with("a schedule as free text", at("@daily"), schedule),
         with("a schedule at 25 o'clock", at("0 25 * * *"), schedule),
         with("a schedule in the 60th minute", at("60 3 * * *"), schedule),
         with("a schedule in a 13th month", at("0 3 1 13 *"), schedule),
         with(
-            "a schedule on no day of the week",
+            "an unknown day of the week",
             at("0 3 * * MOON"),
             schedule,
         ),
         with(
-            "a schedule that Jenkins would choose",
+            "a hashed cron field",
             at("H 3 * * *"),
             schedule,
         ),
@@ -844,7 +842,7 @@ fn backups() -> Vec<Case> {
             Accepted,
         ),
         with(
-            "a schedule with spaces to spare",
+            "a schedule with extra spaces",
             at(" 0  3 * * * "),
             Accepted,
         ),
@@ -853,11 +851,11 @@ fn backups() -> Vec<Case> {
             at("0 3 30 2 *"),
             RefusedLater {
                 field: "spec.backup.schedule",
-                message: "some day must be like that",
+                message: "the date must exist",
             },
         ),
         with(
-            "a time zone that is none",
+            "a malformed time zone",
             json!({"timeZone": "UTC; 1"}),
             zone,
         ),
@@ -867,7 +865,7 @@ fn backups() -> Vec<Case> {
             zone,
         ),
         with(
-            "a time zone with a slip",
+            "a misspelled time zone",
             json!({"timeZone": "Europe/Berln"}),
             zone,
         ),
@@ -877,24 +875,24 @@ fn backups() -> Vec<Case> {
             Accepted,
         ),
         with(
-            "drills all the time",
+            "restore tests too often",
             json!({"drillEvery": "30s"}),
             refused("spec.backup.drillEvery", "from 1m to 8760h"),
         ),
-        with("drills each week", json!({"drillEvery": "168h"}), Accepted),
+        with("weekly restore tests", json!({"drillEvery": "168h"}), Accepted),
         with("no backup kept", json!({"keep": {"count": 0}}), count),
         with(
-            "backups kept for ever",
+            "retention above the maximum",
             json!({"keep": {"days": 4000}}),
             days,
         ),
         with(
-            "a backup at a crawl",
+            "a bandwidth limit below the minimum",
             json!({"bytesPerSecondMax": "1Ki"}),
             slow,
         ),
         with(
-            "a speed as a number",
+            "a bandwidth limit as a number",
             json!({"bytesPerSecondMax": 65536}),
             Accepted,
         ),
@@ -916,7 +914,7 @@ fn create(name: &'static str, spec: Value, verdict: Verdict) -> Case {
     }
 }
 
-/// A change of a store that has begun.
+/// An update of an initialized cluster.
 fn change(name: &'static str, old: Value, new: Value, verdict: Verdict) -> Case {
     let identity = json!({"clusterId": "c", "incarnation": 1, "founders": [], "initialized": true});
     let mut case = correction(name, old, new, verdict);
@@ -926,7 +924,7 @@ fn change(name: &'static str, old: Value, new: Value, verdict: Verdict) -> Case 
     case
 }
 
-/// A change of a cluster whose store has not begun.
+/// An update of a cluster that is not initialized yet.
 fn correction(name: &'static str, old: Value, new: Value, verdict: Verdict) -> Case {
     Case {
         name,

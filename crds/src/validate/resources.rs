@@ -1,5 +1,5 @@
-//! Checks compute resources that CEL rules cannot check. `cpu` may be a fraction like 0.5 or a string, so the schema
-//! gives it no type, and CEL cannot see fields without a type. Nor can CEL see entries that the schema does not list.
+//! Checks the compute resources that CEL cannot see: `cpu`, which has no type in the schema because it may be a
+//! fraction or a string, and entries that the schema does not list.
 
 use std::cmp::Ordering;
 
@@ -7,7 +7,7 @@ use super::Violation;
 use crate::cluster::Resources;
 use crate::quantity;
 
-/// Resources whose requests CEL rules compare with their limits.
+/// Resources that CEL rules already compare with their limits.
 const HAVE_RULES: [&str; 2] = ["memory", "ephemeral-storage"];
 
 pub fn violations(resources: &Resources) -> Vec<Violation> {
@@ -23,7 +23,7 @@ pub fn violations(resources: &Resources) -> Vec<Violation> {
         .map(|(list, (name, _))| Violation {
             field: format!("spec.resources.{list}").into(),
             message: format!(
-                "resources.{list}: {name} must be an amount that is not negative, like 500m, 0.5 or 2Gi"
+                "resources.{list}: {name} must be a non-negative quantity, such as 500m, 0.5 or 2Gi"
             )
             .into(),
         })
@@ -34,12 +34,12 @@ pub fn violations(resources: &Resources) -> Vec<Violation> {
         .filter(|name| !HAVE_RULES.contains(&name.as_str()) && !is_within_limit(resources, name));
     violations.extend(above_limit.map(|name| Violation {
         field: "spec.resources.requests".into(),
-        message: format!("resources.requests: {name} must not be above resources.limits").into(),
+        message: format!("resources.requests: {name} must not exceed resources.limits").into(),
     }));
     violations
 }
 
-/// Whether the request for a resource is within its limit. True if either is missing.
+/// True if either the request or the limit is missing.
 pub fn is_within_limit(resources: &Resources, name: &str) -> bool {
     let limit = resources.limits.get(name);
     let both = resources.requests.get(name).zip(limit);

@@ -1,4 +1,4 @@
-//! The rules of a TaskStoreRestore, in the same two forms as those of a cluster. All of them apply to its spec.
+//! Validation of a TaskStoreRestore's spec, in CEL and in Rust like that of a cluster.
 
 use super::cases::Verdict::{Accepted, OutOfSchema, Refused};
 use super::cases::{Case, Verdict};
@@ -7,15 +7,14 @@ use crate::restore::TaskStoreRestoreSpec;
 use serde_json::{Value, json};
 
 pub struct Rule {
-    /// The field that the violation reports.
     pub field: &'static str,
-    /// CEL expression that is true when the object keeps the rule.
+    /// True if the spec is valid.
     pub cel: &'static str,
     pub message: &'static str,
     keeps: fn(&TaskStoreRestoreSpec) -> bool,
 }
 
-/// Unix time in seconds of the first day of the year 9999.
+/// 9999-01-01T00:00:00Z in Unix seconds.
 const YEAR_9999: i64 = 253_370_764_800;
 
 pub const RULES: &[Rule] = &[
@@ -28,7 +27,7 @@ pub const RULES: &[Rule] = &[
     Rule {
         field: "spec.source.bucket.destination.url",
         cel: "!has(self.source.bucket) || self.source.bucket.destination.url.matches('^((s3|gs|azure)://(.|\\n)+|file:///backups(/[0-9A-Za-z_-][0-9A-Za-z._-]*)*)$')",
-        message: "source.bucket.destination.url must be s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///backups/folder",
+        message: "source.bucket.destination.url must be s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///backups/path",
         keeps: |spec| {
             let bucket = spec.source.bucket.as_ref();
             bucket.is_none_or(|bucket| backup::is_url(&bucket.destination.url))
@@ -37,7 +36,7 @@ pub const RULES: &[Rule] = &[
     Rule {
         field: "spec.source.bucket.destination.volumeClaim",
         cel: "!has(self.source.bucket) || has(self.source.bucket.destination.volumeClaim) == self.source.bucket.destination.url.startsWith('file://')",
-        message: "source.bucket.destination.volumeClaim is required for file:// and for nothing else",
+        message: "source.bucket.destination.volumeClaim is required for file:// and not allowed otherwise",
         keeps: |spec| {
             let bucket = spec.source.bucket.as_ref();
             bucket.is_none_or(|bucket| backup::has_its_volume(&bucket.destination))
@@ -49,8 +48,7 @@ pub const RULES: &[Rule] = &[
         message: "upto must have at most one of index and time",
         keeps: |spec| spec.upto.index.is_none() || spec.upto.time.is_none(),
     },
-    // The operator cannot parse later times, and one unparsable object would hide all others: see the field's
-    // pattern.
+    // The operator cannot parse later times, and one such object would break listing for all.
     Rule {
         field: "spec.upto.time",
         cel: "!has(self.upto) || !has(self.upto.time) || self.upto.time < timestamp('9999-01-01T00:00:00Z')",
@@ -68,7 +66,7 @@ pub const RULES: &[Rule] = &[
     },
 ];
 
-/// Returns every rule that the spec breaks. The object may be older than a rule.
+/// Checked on every reconcile, because the object may predate a rule.
 pub fn violations(spec: &TaskStoreRestoreSpec) -> Vec<Violation> {
     let broken = RULES.iter().filter(|rule| !(rule.keeps)(spec));
     let violation = |rule: &Rule| Violation {
@@ -99,7 +97,7 @@ pub fn cases() -> Vec<Case> {
     vec![
         case("a new cluster", &from, json!({}), &new, Accepted),
         case(
-            "a cluster that goes back",
+            "an in-place restore",
             &from,
             json!({}),
             &back,
@@ -113,17 +111,17 @@ pub fn cases() -> Vec<Case> {
             Accepted,
         ),
         case(
-            "a folder outside of the volume",
+            "a directory outside of the volume",
             &json!({"bucket": folder("file:///data")}),
             json!({}),
             &new,
             refused(
                 "spec.source.bucket.destination.url",
-                "file:///backups/folder",
+                "file:///backups/path",
             ),
         ),
         case(
-            "a folder without a volume",
+            "a directory without a volume",
             &json!({"bucket": folder("file:///backups")}),
             json!({}),
             &new,
@@ -141,14 +139,14 @@ pub fn cases() -> Vec<Case> {
             source,
         ),
         case(
-            "two ends",
+            "both an index and a time",
             &from,
             json!({"index": 7, "time": "2026-01-31T12:00:00Z"}),
             &new,
             refused("spec.upto", "at most one of index and time"),
         ),
         case(
-            "a time of ten digits behind the second",
+            "a time with ten fractional digits",
             &from,
             json!({"time": "2026-01-31T12:00:00.1234567891Z"}),
             &new,
@@ -157,7 +155,7 @@ pub fn cases() -> Vec<Case> {
             },
         ),
         case(
-            "a time at a strange offset",
+            "a time with an invalid offset",
             &from,
             json!({"time": "2026-01-31T12:00:00+01:60"}),
             &new,
@@ -166,28 +164,28 @@ pub fn cases() -> Vec<Case> {
             },
         ),
         case(
-            "a time that means for ever",
+            "a time in the year 9999",
             &from,
             json!({"time": "9999-06-01T00:00:00Z"}),
             &new,
             refused("spec.upto.time", "before the year 9999"),
         ),
         case(
-            "neither a new cluster nor an old one",
+            "neither a new cluster nor in place",
             &from,
             json!({}),
             &json!({"name": "demo"}),
             cluster,
         ),
         case(
-            "a new cluster that goes back",
+            "both a new cluster and in place",
             &from,
             json!({}),
             &both,
             cluster,
         ),
         case(
-            "going back without a confirmation",
+            "in place without an identity",
             &from,
             json!({}),
             &json!({"name": "demo", "inPlace": {}}),

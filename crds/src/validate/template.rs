@@ -1,5 +1,5 @@
-//! Refuses pod templates that would harm the member in the same pod. Expected flow: the API server then checks the
-//! accepted ones in a dry run, which covers the other rules of Kubernetes.
+//! Rejects pod templates that would break the member in the same pod. Everything else is left to a dry run against the
+//! API server.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -57,17 +57,17 @@ pub fn violations(cluster: &TaskStoreCluster) -> Vec<Violation> {
     let read = serde_json::to_value(&pod).unwrap_or_default();
     let mut lost = Vec::new();
     dropped("", &Value::Object(template.spec.clone()), &read, &mut lost);
-    let unknown = "is not a field of a pod that this operator knows, and would be lost";
+    let unknown = "is not a pod field known to this operator, and would be dropped";
     found.extend(lost.into_iter().map(|path| violation(path, unknown)));
     found.extend(pod_fields(&pod));
     found.extend(scheduling(cluster, &pod));
     let mut own_volumes = OWN_VOLUMES.to_vec();
-    // Templates from before there were rules of access may have a volume of this name.
+    // Reserved only with `spec.access`, because older templates may already use the name.
     own_volumes.extend(cluster.spec.access.as_ref().map(|_| TOKENS_VOLUME));
     found.extend(volumes(&pod, &own_volumes));
     if pod.containers.is_empty() {
         let words =
-            "must hold at least one container; leave spec.template out to run members alone";
+            "must have at least one container; omit spec.template to disable sidecar mode";
         found.push(violation("containers", words));
     }
     for (path, container) in containers(&pod) {
@@ -93,7 +93,7 @@ fn metadata(
 ) -> Vec<Violation> {
     let refused = |kind: &str, key: &String| {
         let field = format!("{path}.{kind}[{key}]");
-        let message = format!("{field} may not be set: the operator identifies its pods by it");
+        let message = format!("{field} is reserved for the operator");
         Violation {
             field: field.into(),
             message: message.into(),
@@ -116,57 +116,57 @@ fn pod_fields(pod: &PodSpec) -> Vec<Violation> {
         (
             is_true(pod.host_network),
             "hostNetwork",
-            "may not be set: a member needs an address and ports for itself",
+            "is not allowed: each member needs its own IP address and ports",
         ),
         (
             is_true(pod.host_pid),
             "hostPID",
-            "may not be set: the member and the processes of the whole node would see each other",
+            "is not allowed: it would expose the member to every process on the node",
         ),
         (
             is_true(pod.share_process_namespace),
             "shareProcessNamespace",
-            "may not be set: every container could read the member's keys and end its process",
+            "is not allowed: any container could read the member's keys or kill its process",
         ),
         (
             pod.node_name.is_some(),
             "nodeName",
-            "may not be set: the scheduler places a member where its volume can be",
+            "is not allowed: the scheduler must place a member with its volume",
         ),
         (
             pod.active_deadline_seconds.is_some(),
             "activeDeadlineSeconds",
-            "may not be set: it would end the member",
+            "is not allowed: it would terminate the member",
         ),
         (
             is_other(&pod.restart_policy, "Always"),
             "restartPolicy",
-            "must be Always: a pod that ends takes its member down",
+            "must be Always: a pod that terminates takes its member down",
         ),
         (
             is_other(&pod.dns_policy, "ClusterFirst"),
             "dnsPolicy",
-            "must be ClusterFirst: members find each other by names of the cluster",
+            "must be ClusterFirst: members discover each other through cluster DNS",
         ),
         (
             pod.hostname.is_some(),
             "hostname",
-            "may not be set: members find each other by it",
+            "is not allowed: it is part of the member's DNS name",
         ),
         (
             pod.subdomain.is_some(),
             "subdomain",
-            "may not be set: members find each other by it",
+            "is not allowed: it is part of the member's DNS name",
         ),
         (
             is_true(pod.set_hostname_as_fqdn),
             "setHostnameAsFQDN",
-            "may not be set: a member's whole name may be longer than a host name",
+            "is not allowed: a member's FQDN can exceed the host name length limit",
         ),
         (
             pod.service_account.is_some(),
             "serviceAccount",
-            "may not be set: Kubernetes calls it serviceAccountName now",
+            "is deprecated: use serviceAccountName",
         ),
     ];
     refused
@@ -176,24 +176,24 @@ fn pod_fields(pod: &PodSpec) -> Vec<Violation> {
         .collect()
 }
 
-/// Refuses settings in the template that `spec.scheduling` has already set.
+/// Rejects template fields that conflict with `spec.scheduling`.
 fn scheduling(cluster: &TaskStoreCluster, pod: &PodSpec) -> Vec<Violation> {
     let ours = &cluster.spec.scheduling;
     let mut found = Vec::new();
     if ours.affinity.is_some() && pod.affinity.is_some() {
         found.push(violation(
             "affinity",
-            "is set in spec.scheduling.affinity as well",
+            "conflicts with spec.scheduling.affinity",
         ));
     }
     if ours.priority_class_name.is_some() && pod.priority_class_name.is_some() {
-        let words = "is set in spec.scheduling.priorityClassName as well";
+        let words = "conflicts with spec.scheduling.priorityClassName";
         found.push(violation("priorityClassName", words));
     }
     let theirs = pod.node_selector.iter().flatten();
     for (key, value) in theirs {
         if ours.node_selector.get(key).is_some_and(|own| own != value) {
-            let words = "has another value in spec.scheduling.nodeSelector";
+            let words = "conflicts with spec.scheduling.nodeSelector";
             found.push(violation(format!("nodeSelector[{key}]"), words));
         }
     }
@@ -205,7 +205,7 @@ fn volumes(pod: &PodSpec, own: &[&str]) -> Vec<Violation> {
     volumes
         .filter(|(_, volume)| own.contains(&volume.name.as_str()))
         .map(|(index, volume)| {
-            let words = format!("may not be {}: the member's own has that name", volume.name);
+            let words = format!("must not be {}: that volume name is reserved", volume.name);
             violation(format!("volumes[{index}].name"), words)
         })
         .collect()
@@ -227,18 +227,18 @@ fn of_container(path: &str, container: &Container, own_volumes: &[&str]) -> Vec<
     let mut found = Vec::new();
     if container.name == MEMBER_CONTAINER {
         let words =
-            format!("may not be {MEMBER_CONTAINER}: the member's own container has that name");
+            format!("must not be {MEMBER_CONTAINER}: that container name is reserved");
         found.push(violation(format!("{path}.name"), words));
     }
     let policy = container.restart_policy.as_deref();
     if policy.is_some_and(|policy| policy != "Always") {
-        let words = "must be Always: a pod whose containers have ended takes its member down";
+        let words = "must be Always: a pod whose containers have exited takes its member down";
         found.push(violation(format!("{path}.restartPolicy"), words));
     }
     for (index, port) in container.ports.iter().flatten().enumerate() {
         if OWN_PORTS.contains(&port.container_port) {
             let words = format!(
-                "may not be {}: ports {} to {} are the member's",
+                "must not be {}: ports {} to {} are reserved",
                 port.container_port,
                 OWN_PORTS.start(),
                 OWN_PORTS.end()
@@ -263,14 +263,14 @@ fn of_container(path: &str, container: &Container, own_volumes: &[&str]) -> Vec<
     let devices = devices.enumerate().map(|at| ("volumeDevices", at));
     for (list, (index, name)) in mounts.chain(devices) {
         if own_volumes.contains(&name.as_str()) {
-            let words = format!("may not be {name}: that volume is the member's");
+            let words = format!("must not be {name}: only the member can mount that volume");
             found.push(violation(format!("{path}.{list}[{index}].name"), words));
         }
     }
     found
 }
 
-/// Collects the paths that were written but were lost in parsing. A null counts as not written.
+/// Collects the paths of non-null fields in `raw` that did not survive parsing.
 fn dropped(path: &str, raw: &Value, read: &Value, lost: &mut Vec<String>) {
     let below = |key: &str| match path {
         "" => key.to_owned(),

@@ -73,7 +73,7 @@ async fn ordered_once(story: &Story) -> Result<()> {
         let patch = ["patch", kind, "once", "--type=merge", "--patch", &change];
         let said = story.kubectl(&patch).await.err();
         let said = said.with_context(|| format!("the spec of a {kind} could be changed"))?;
-        ensure!(said.to_string().contains("is ordered once"), "{said}");
+        ensure!(said.to_string().contains("spec is immutable"), "{said}");
         story.kubectl(&["delete", kind, "once"]).await?;
     }
     Ok(())

@@ -1,9 +1,9 @@
-//! Which pod templates are accepted, and which are refused.
+//! Tests of pod template validation.
 
 use super::*;
 use serde_json::json;
 
-/// Returns the violations of a cluster whose template is a plain app, with `value` set at one place of its JSON.
+/// Returns the violations of a minimal sidecar-mode cluster with `value` set at a JSON pointer.
 fn refusals(pointer: &str, value: Value) -> Vec<Violation> {
     let mut cluster = json!({
         "apiVersion": "taskstore.dev/v1alpha1", "kind": "TaskStoreCluster",
@@ -28,37 +28,37 @@ fn what_would_harm_the_member_is_refused_by_its_path() {
     const POD: &str = "/spec/template/spec";
     #[rustfmt::skip]
     let table = [
-        ("hostNetwork", json!(true), "hostNetwork", "for itself"),
-        ("hostPID", json!(true), "hostPID", "whole node"),
+        ("hostNetwork", json!(true), "hostNetwork", "its own IP address"),
+        ("hostPID", json!(true), "hostPID", "every process on the node"),
         ("shareProcessNamespace", json!(true), "shareProcessNamespace", "keys"),
         ("nodeName", json!("n1"), "nodeName", "scheduler"),
-        ("activeDeadlineSeconds", json!(60), "activeDeadlineSeconds", "end the member"),
+        ("activeDeadlineSeconds", json!(60), "activeDeadlineSeconds", "terminate the member"),
         ("restartPolicy", json!("Never"), "restartPolicy", "must be Always"),
         ("dnsPolicy", json!("None"), "dnsPolicy", "must be ClusterFirst"),
-        ("hostname", json!("me"), "hostname", "find each other"),
-        ("subdomain", json!("us"), "subdomain", "find each other"),
-        ("setHostnameAsFQDN", json!(true), "setHostnameAsFQDN", "longer"),
+        ("hostname", json!("me"), "hostname", "DNS name"),
+        ("subdomain", json!("us"), "subdomain", "DNS name"),
+        ("setHostnameAsFQDN", json!(true), "setHostnameAsFQDN", "length limit"),
         ("serviceAccount", json!("me"), "serviceAccount", "serviceAccountName"),
         ("containers", json!([]), "containers", "at least one"),
         ("containers", json!("app"), "containers", "invalid type: string"),
-        ("containers/0/name", json!("taskstore"), "containers[0].name", "own container"),
-        ("initContainers/0/name", json!("taskstore"), "initContainers[0].name", "own container"),
+        ("containers/0/name", json!("taskstore"), "containers[0].name", "container name is reserved"),
+        ("initContainers/0/name", json!("taskstore"), "initContainers[0].name", "container name is reserved"),
         ("containers/0/ports", json!([{"containerPort": 80}, {"containerPort": 7403}]),
             "containers[0].ports[1].containerPort", "7400 to 7403"),
         ("initContainers/0/restartPolicy", json!("OnFailure"), "initContainers[0].restartPolicy", "must be Always"),
         ("containers/0/restartPolicy", json!("Never"), "containers[0].restartPolicy", "must be Always"),
         ("containers/0/volumeMounts", json!([{"name": "tls", "mountPath": "/keys"}]),
-            "containers[0].volumeMounts[0].name", "is the member's"),
+            "containers[0].volumeMounts[0].name", "only the member"),
         ("containers/0/volumeDevices", json!([{"name": "data", "devicePath": "/dev/x"}]),
-            "containers[0].volumeDevices[0].name", "is the member's"),
-        ("volumes/0/name", json!("data"), "volumes[0].name", "the member's own"),
-        ("volumes/0/name", json!("tls"), "volumes[0].name", "the member's own"),
-        ("volumes/0/name", json!("taskstore-ca"), "volumes[0].name", "the member's own"),
-        ("containers/0/imagee", json!("app:1"), "containers[0].imagee", "would be lost"),
+            "containers[0].volumeDevices[0].name", "only the member"),
+        ("volumes/0/name", json!("data"), "volumes[0].name", "volume name is reserved"),
+        ("volumes/0/name", json!("tls"), "volumes[0].name", "volume name is reserved"),
+        ("volumes/0/name", json!("taskstore-ca"), "volumes[0].name", "volume name is reserved"),
+        ("containers/0/imagee", json!("app:1"), "containers[0].imagee", "would be dropped"),
         ("containers/0/livenessProbe", json!({"httpGet": {"port": 80, "paht": "/"}}),
-            "containers[0].livenessProbe.httpGet.paht", "would be lost"),
+            "containers[0].livenessProbe.httpGet.paht", "would be dropped"),
         ("containers/0/restartPolicyRules", json!([{"action": "Restart"}]),
-            "containers[0].restartPolicyRules", "would be lost"),
+            "containers[0].restartPolicyRules", "would be dropped"),
         ("containers/0/env", json!([{"name": "A", "value": 1}]), "containers[0].env[0].value", "invalid type"),
     ];
     for (pointer, value, field, words) in table {
@@ -151,7 +151,7 @@ fn what_an_app_needs_is_taken() {
     }
 }
 
-/// Templates from before there were rules of access may have a volume of this name.
+/// Templates that predate `spec.access` may already use the name.
 #[test]
 fn a_volume_may_be_called_like_that_of_the_tokens_unless_there_are_rules_of_access() {
     let template = json!({"spec": {
