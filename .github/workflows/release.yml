@@ -1,5 +1,5 @@
-# Publishes a release for each tag. `cargo artifacts` does the work and runs anywhere; this only gives it a machine, a
-# registry and a place for its files. The images belong to whoever owns the repository.
+# Publishes a release for each tag. `cargo artifacts` does the work and runs anywhere. The images are pushed under the
+# repository's owner.
 name: release
 on:
   push:
@@ -7,7 +7,7 @@ on:
 permissions:
   contents: write
   packages: write
-  # Signatures name this workflow.
+  # For keyless signing.
   id-token: write
 jobs:
   release:

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: taskstore-crds
-description: The kinds of TaskStore. They are kept on uninstall, because deleting a kind deletes every object of it.
+description: The TaskStore CRDs. They are kept on uninstall, because deleting a CRD deletes all of its objects.
 type: application
 version: 0.1.0
 appVersion: "0.1.0"

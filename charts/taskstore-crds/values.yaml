@@ -1,6 +1,6 @@
-# The CRDs have no values: their templates are generated from the Rust types.
+# The CRDs are generated from Rust types and have no values.
 
 rbac:
-  # Whether the built-in roles view, edit and admin include rights on TaskStore's kinds. Whoever may write a
-  # TaskStoreCluster can also create pods in its namespace, so write access goes to edit and admin, never to view.
+  # Aggregate permissions on the TaskStore CRDs into the built-in view, edit and admin roles. Writing a TaskStoreCluster
+  # implies creating pods in its namespace, so view gets read access only.
   aggregate: true

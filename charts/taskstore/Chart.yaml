@@ -1,6 +1,6 @@
 apiVersion: v2
 name: taskstore
-description: The TaskStore operator. It runs replicated task stores from TaskStoreCluster objects; install the chart taskstore-crds first.
+description: The TaskStore operator. It runs highly available task stores from TaskStoreCluster objects. Install the taskstore-crds chart first.
 type: application
 version: 0.1.0
 appVersion: "0.1.0"

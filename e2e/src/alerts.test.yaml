@@ -1,9 +1,8 @@
-# Tests for `promtool test rules`: which alerts of the chart fire for given metrics. Every test names all alerts that
-# fire, so one that fires for a healthy store fails a test.
+# Tests for `promtool test rules`. Each test lists every alert that fires, so a false positive fails it too.
 rule_files: [alerts.yaml]
 evaluation_interval: 1m
 tests:
-  - name: a store in trouble is named, and a healthy one is not
+  - name: unhealthy clusters alert, and healthy ones do not
     interval: 1m
     input_series:
       - {series: taskstore_operator_leads, values: 1x60}
@@ -36,11 +35,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, namespace: shop, taskstore_dev_cluster: dead, reason: NoLeader}
             exp_annotations:
-              summary: 'The store dead in shop does not serve: NoLeader.'
-              description: The condition Ready of the TaskStoreCluster says why.
+              summary: 'TaskStore cluster shop/dead is not ready: NoLeader.'
+              description: See the Ready condition of the TaskStoreCluster.
               runbook_url: https://docs.example.com/taskstore/docs/operating.md#ask-with-kubectl
 
-  - name: a pause and a missing drill are reported late, a missing operator soon
+  - name: a pause and a missing restore test alert late, a missing operator early
     interval: 4m
     input_series:
       - {series: 'taskstore_operator_cluster_trouble{namespace="shop",taskstore_dev_cluster="held",condition="Paused",status="True",reason="PausedBySpec"}', values: 1x400}
@@ -57,11 +56,11 @@ tests:
           - {labels: '{alertname="TaskStorePaused", taskstore_dev_cluster="held"}', value: 1}
           - {labels: '{alertname="TaskStoreBackupNeverVerified", taskstore_dev_cluster="bare"}', value: 1}
 
-  - name: queues that do not empty, tasks that fail, full disks and slow members are named
+  - name: backlogs, failing tasks, full disks and lagging members alert
     interval: 1m
     input_series:
       - {series: taskstore_operator_leads, values: 1x180}
-      # Another member leads after an hour and a half.
+      # Failover after 90 minutes.
       - {series: 'taskstore_queue_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="grows",state="available"}', values: 0+50x90 stale}
       - {series: 'taskstore_queue_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-2",queue_namespace="default",queue="grows",state="available"}', values: _x90 4500+50x90}
       - {series: 'taskstore_queue_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="small",state="available"}', values: 0+1x180}
@@ -101,6 +100,6 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: shop, taskstore_dev_cluster: demo, queue_namespace: default, queue: idle}
             exp_annotations:
-              summary: The store demo in shop has a task in the queue default/idle that no worker has taken for 1h 40m 0s.
-              description: No worker claims from the queue, or tasks of a higher priority always come first.
+              summary: TaskStore cluster shop/demo has a task in queue default/idle that has been unclaimed for 1h 40m 0s.
+              description: No worker is claiming from the queue, or higher-priority tasks are starving this one.
               runbook_url: https://docs.example.com/taskstore/docs/monitoring.md#when-a-queue-does-not-empty

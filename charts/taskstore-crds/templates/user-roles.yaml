@@ -1,7 +1,7 @@
 {{- if .Values.rbac.aggregate }}
-# Whoever writes a TaskStoreCluster creates pods with any image and any Secret of the namespace. The built-in role
-# edit allows that already, view does not. These roles belong to the chart of the CRDs, because an operator for a
-# few namespaces is installed without any cluster-wide rights.
+# Anyone who can write a TaskStoreCluster can run any image with any Secret in the namespace. The built-in edit role
+# already allows that, and view does not. These roles are in the CRD chart because a namespace-scoped operator is
+# installed without cluster-wide permissions.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

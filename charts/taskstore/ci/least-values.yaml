@@ -1,4 +1,4 @@
-# Disables every part of the chart that is optional.
+# Disables every optional part of the chart.
 rbac:
   create: false
 serviceAccount:

@@ -1,4 +1,4 @@
-# An operator for two namespaces, with Roles only, one pod, and metrics for the scraper of one namespace.
+# A single operator pod for two namespaces, with Roles only, and metrics restricted to one scraper namespace.
 replicas: 1
 watchNamespaces: [shop, billing]
 metrics:

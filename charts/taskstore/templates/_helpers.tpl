@@ -1,6 +1,6 @@
 {{/* Name of the release's objects: the release's name, with the chart's name added unless it is part of it. */}}
 {{- define "taskstore.name" -}}
-{{- /* Names of Services must not contain dots or begin with a digit. Names of releases may. */ -}}
+{{- /* Unlike release names, Service names cannot contain dots or start with a digit. */ -}}
 {{- $release := .Release.Name | replace "." "-" -}}
 {{- if regexMatch "^[0-9]" $release -}}
 {{- $release = printf "taskstore-%s" $release -}}
@@ -30,9 +30,9 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 {{- end -}}
 
 {{/*
-Labels of an object that users may label, too. Takes a list of the root and the user's labels. These override the
-chart's labels, but not those that select the operator's pods. Each label appears once, because some YAML parsers
-refuse duplicate keys.
+The chart's labels merged with the user's. Takes a list of the root context and the user's labels, which override
+everything except the selector labels. Each label appears once, because some YAML parsers
+reject duplicate keys.
 */}}
 {{- define "taskstore.labelsWith" -}}
 {{- $root := index . 0 -}}
@@ -45,7 +45,7 @@ refuse duplicate keys.
 {{- if .Values.serviceAccount.create -}}
 {{- default (include "taskstore.name" .) .Values.serviceAccount.name -}}
 {{- else -}}
-{{- required "serviceAccount.name is needed when serviceAccount.create is false" .Values.serviceAccount.name -}}
+{{- required "serviceAccount.name is required when serviceAccount.create is false" .Values.serviceAccount.name -}}
 {{- end -}}
 {{- end -}}
 
@@ -80,18 +80,18 @@ refuse duplicate keys.
 {{- end -}}
 
 {{/*
-The operator's rights in the namespaces that it watches, grouped by purpose. Secrets are never listed or
+The operator's permissions in the namespaces that it watches, grouped by purpose. Secrets are never listed or
 watched: RBAC cannot restrict that by label, so it would expose every Secret of the namespace.
 */}}
 {{- define "taskstore.rules" -}}
-# The objects that users create. The operator writes only their status, because the spec is the user's.
+# User-owned objects. The operator updates only their status.
 - apiGroups: [taskstore.dev]
   resources: [taskstoreclusters, taskstorebackups, taskstorerestores]
   verbs: [get, list, watch]
 - apiGroups: [taskstore.dev]
   resources: [taskstoreclusters/status, taskstorebackups/status, taskstorerestores/status]
   verbs: [update]
-# Restores create clusters; schedules create backups and delete those that they no longer keep.
+# Restores create clusters. Schedules create backups, and retention deletes them.
 - apiGroups: [taskstore.dev]
   resources: [taskstoreclusters]
   verbs: [create]
@@ -102,12 +102,12 @@ watched: RBAC cannot restrict that by label, so it would expose every Secret of 
 - apiGroups: [""]
   resources: [pods, persistentvolumeclaims]
   verbs: [get, list, watch, create, patch, delete]
-# Services of the members, and the ServiceAccount of their pods. Garbage collection deletes them. The right to
-# delete is needed where the API server protects ownerReferences: only those who may delete an object can adopt it.
+# Services and the members' ServiceAccount. Garbage collection deletes them, but adopting one requires the delete verb
+# where the API server enforces permissions on ownerReferences.
 - apiGroups: [""]
   resources: [services, serviceaccounts]
   verbs: [get, list, watch, create, patch, delete]
-# The disruption budget of each cluster.
+# Each cluster's PodDisruptionBudget.
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [get, list, watch, create, update, delete]
@@ -125,12 +125,12 @@ watched: RBAC cannot restrict that by label, so it would expose every Secret of 
   verbs: [create, patch]
 {{- end -}}
 
-{{/* Text of an alert that begins with the store it is about. The metrics have its name as labels. */}}
+{{/* An alert summary, prefixed with the cluster from the alert's labels. */}}
 {{- define "taskstore.store" -}}
-{{- print "The store {{ $labels.taskstore_dev_cluster }} in {{ $labels.namespace }} " . | quote -}}
+{{- print "TaskStore cluster {{ $labels.namespace }}/{{ $labels.taskstore_dev_cluster }} " . | quote -}}
 {{- end -}}
 
-{{/* Where a page of the manual is. Takes a list of the root and the page. */}}
+{{/* URL of a page of the manual. Takes a list of the root context and the page. */}}
 {{- define "taskstore.page" -}}
 {{- printf "%sdocs/%s" ((index . 0).Values.metrics.alerts.docsUrl | default "") (index . 1) | quote -}}
 {{- end -}}

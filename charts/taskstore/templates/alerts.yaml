@@ -10,31 +10,30 @@ spec:
   groups:
     - name: taskstore
       rules:
-        # Every operator pod names the clusters in trouble. The one that acts has the newest state, and the others
-        # follow in a moment.
+        # Every operator pod exports these metrics, so `max` deduplicates them.
         - alert: TaskStoreQuorumLost
           expr: max by (namespace, taskstore_dev_cluster) (taskstore_operator_cluster_trouble{condition="Quorate",status="False"}) > 0
           for: 1m
           labels: {severity: critical}
           annotations:
-            summary: {{ include "taskstore.store" "has lost the majority of its members and does not serve." }}
-            description: status.recovery of the TaskStoreCluster names the remaining members and how to continue with them.
+            summary: {{ include "taskstore.store" "has lost quorum and is unavailable." }}
+            description: status.recovery of the TaskStoreCluster lists the surviving members and the code that confirms a recovery.
             runbook_url: {{ include "taskstore.page" (list . "recovery.md") }}
         - alert: TaskStoreNotReady
           expr: max by (namespace, taskstore_dev_cluster, reason) (taskstore_operator_cluster_trouble{condition="Ready",status="False"}) > 0
           for: 5m
           labels: {severity: critical}
           annotations:
-            summary: {{ include "taskstore.store" "does not serve: {{ $labels.reason }}." }}
-            description: The condition Ready of the TaskStoreCluster says why.
+            summary: {{ include "taskstore.store" "is not ready: {{ $labels.reason }}." }}
+            description: See the Ready condition of the TaskStoreCluster.
             runbook_url: {{ include "taskstore.page" (list . "operating.md#ask-with-kubectl") }}
         - alert: TaskStoreDegraded
           expr: max by (namespace, taskstore_dev_cluster, reason) (taskstore_operator_cluster_trouble{condition="Degraded",status="True"}) > 0
           for: 15m
           labels: {severity: warning}
           annotations:
-            summary: {{ include "taskstore.store" "has less redundancy than requested, or needs a person's attention: {{ $labels.reason }}." }}
-            description: The condition Degraded of the TaskStoreCluster says what.
+            summary: {{ include "taskstore.store" "is degraded: {{ $labels.reason }}." }}
+            description: The cluster has less redundancy than requested, or needs manual intervention. See its Degraded condition.
             runbook_url: {{ include "taskstore.page" (list . "operating.md#ask-with-kubectl") }}
         - alert: TaskStoreBackupNotReady
           expr: max by (namespace, taskstore_dev_cluster, reason) (taskstore_operator_cluster_trouble{condition="BackupReady"}) > 0
@@ -42,60 +41,60 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: {{ include "taskstore.store" "cannot be backed up: {{ $labels.reason }}." }}
-            description: The condition BackupReady of the TaskStoreCluster names the right or the object that is missing.
+            description: The BackupReady condition of the TaskStoreCluster names the missing permission or object.
             runbook_url: {{ include "taskstore.page" (list . "backups.md") }}
         - alert: TaskStoreBackupNotVerified
           expr: max by (namespace, taskstore_dev_cluster, reason) (taskstore_operator_cluster_trouble{condition="BackupVerified",status="False"}) > 0
           for: 15m
           labels: {severity: critical}
           annotations:
-            summary: {{ include "taskstore.store" "has backups that could not be restored in a drill, or no drill has succeeded for too long." }}
-            description: The condition BackupVerified of the TaskStoreCluster says why, and names the object that is wrong.
+            summary: {{ include "taskstore.store" "has a failed or overdue restore test." }}
+            description: The BackupVerified condition of the TaskStoreCluster gives the cause and the offending object.
             runbook_url: {{ include "taskstore.page" (list . "backups.md") }}
         - alert: TaskStoreBackupNeverVerified
           expr: max by (namespace, taskstore_dev_cluster) (taskstore_operator_cluster_trouble{condition="BackupVerified",status="Unknown"}) > 0
           for: 1d
           labels: {severity: warning}
           annotations:
-            summary: {{ include "taskstore.store" "has backups that no drill has ever restored." }}
-            description: The condition BackupVerified of the TaskStoreCluster says what a drill waits for.
+            summary: {{ include "taskstore.store" "has never completed a restore test." }}
+            description: The BackupVerified condition of the TaskStoreCluster shows what the test is waiting for.
             runbook_url: {{ include "taskstore.page" (list . "backups.md") }}
         - alert: TaskStorePaused
           expr: max by (namespace, taskstore_dev_cluster) (taskstore_operator_cluster_trouble{condition="Paused",status="True"}) > 0
           for: 1h
           labels: {severity: warning}
           annotations:
-            summary: {{ include "taskstore.store" "is paused. The operator does not heal it, and no other alert reports its problems." }}
-            description: Unset spec.paused of the TaskStoreCluster when the work on it is done.
+            summary: {{ include "taskstore.store" "is paused. The operator does not reconcile it, and no other alert reports its problems." }}
+            description: Unset spec.paused of the TaskStoreCluster when maintenance is finished.
             runbook_url: {{ include "taskstore.page" (list . "operating.md#pause-hibernate-fence") }}
         - alert: TaskStoreSpecInvalid
           expr: max by (namespace, taskstore_dev_cluster) (taskstore_operator_cluster_trouble{condition="Progressing",reason="InvalidSpec"}) > 0
           for: 5m
           labels: {severity: warning}
           annotations:
-            summary: {{ include "taskstore.store" "has a spec that breaks a rule. The operator does not heal it, and no other alert reports its problems." }}
-            description: The condition Progressing of the TaskStoreCluster names the field and the rule.
+            summary: {{ include "taskstore.store" "has an invalid spec. Changes to it are not applied." }}
+            description: The Progressing condition of the TaskStoreCluster names the field and the rule.
             runbook_url: {{ include "taskstore.page" (list . "operating.md#change-a-store") }}
         - alert: TaskStoreLogNotShipped
           expr: max by (namespace, taskstore_dev_cluster) (taskstore_operator_cluster_data_loss_window_seconds{log_shipping="true"}) > 300
           for: 1m
           labels: {severity: warning}
           annotations:
-            summary: {{ include "taskstore.store" "would lose what it has acknowledged in the last {{ $value | humanizeDuration }}, if a disaster came now." }}
+            summary: {{ include "taskstore.store" "is {{ $value | humanizeDuration }} behind on log shipping. A disaster now would lose those writes." }}
             runbook_url: {{ include "taskstore.page" (list . "backups.md") }}
         - alert: TaskStoreBackupOverdue
           expr: max by (namespace, taskstore_dev_cluster) (taskstore_operator_cluster_data_loss_window_seconds{log_shipping="false"}) > {{ int .Values.metrics.alerts.backupAgeSecondsMax }}
           for: 15m
           labels: {severity: warning}
           annotations:
-            summary: {{ include "taskstore.store" "has no backup of the last {{ $value | humanizeDuration }}." }}
-            description: The TaskStoreBackups of the cluster say what they wait for.
+            summary: {{ include "taskstore.store" "has had no backup for {{ $value | humanizeDuration }}." }}
+            description: See the status of the cluster's TaskStoreBackups.
             runbook_url: {{ include "taskstore.page" (list . "backups.md") }}
         - alert: TaskStoreOperatorMissing
           expr: absent(taskstore_operator_leads == 1)
           for: 5m
           labels: {severity: warning}
           annotations:
-            summary: No operator is active. The stores keep serving, but nothing heals them.
+            summary: No TaskStore operator is active. Clusters keep serving, but are not reconciled.
             runbook_url: {{ include "taskstore.page" (list . "installing.md") }}
 {{- end }}

@@ -65,11 +65,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
-            # The operator's objects are a few KiB each, so memory in pages of 2 MiB would be wasted.
+            # The operator's objects are a few KiB each, so 2 MiB huge pages would waste memory.
             - name: MIMALLOC_ALLOW_THP
               value: "0"
-            # Returns free memory to the system at once. After a start this saves two thirds of the memory, and
-            # costs no speed.
+            # Return freed memory immediately. This saves two thirds of the memory after startup, with no loss of speed.
             - name: MIMALLOC_PURGE_DELAY
               value: "0"
             - name: RUST_LOG

@@ -14,7 +14,7 @@ spec:
       taskstore.dev/operator: {{ include "taskstore.name" . | quote }}
   endpoints:
     - port: metrics
-      # Some metrics name the namespace of a store, which must not give way to that of the operator.
+      # Keep a cluster's namespace label instead of overwriting it with the operator's.
       honorLabels: true
 {{- end }}
 {{- if (.Values.metrics.podMonitor).enabled }}

@@ -40,8 +40,8 @@ metadata:
     {{- include "taskstore.labels" . | nindent 4 }}
 rules:
   {{- include "taskstore.rules" . | nindent 2 }}
-  # With access to nodes, leaders hand over before a cordoned node is drained, and voters that share a node move to
-  # a free one.
+  # Lets the operator transfer leadership before a cordoned node is drained, and move voters that share a node to a free
+  # one.
   - apiGroups: [""]
     resources: [nodes]
     verbs: [list, watch]

@@ -10,46 +10,46 @@ spec:
   groups:
     - name: taskstore-stores
       rules:
-        # Only the leader has the metrics of single queues. The maximum covers the moment at which the leader changes.
+        # Only the leader exports per-queue metrics. `max` covers the overlap during a failover.
         - alert: TaskStoreBacklogGrows
           expr: max by (namespace, taskstore_dev_cluster, queue_namespace, queue) (taskstore_queue_tasks{state="available"}) > {{ int (.Values.metrics.alerts.backlogMin | default 1000) }} and max by (namespace, taskstore_dev_cluster, queue_namespace, queue) (taskstore_queue_tasks{state="available"}) > 2 * max by (namespace, taskstore_dev_cluster, queue_namespace, queue) (taskstore_queue_tasks{state="available"} offset 1h)
           for: 15m
           labels: {severity: warning}
           annotations:
-            summary: {{ include "taskstore.store" "has {{ $value }} available tasks in the queue {{ $labels.queue_namespace }}/{{ $labels.queue }}, more than twice as many as an hour ago." }}
-            description: Tasks come faster than workers complete them. Start more workers, or see why they are slow.
+            summary: {{ include "taskstore.store" "has {{ $value }} available tasks in queue {{ $labels.queue_namespace }}/{{ $labels.queue }}, more than twice as many as an hour ago." }}
+            description: Tasks arrive faster than workers complete them. Add workers, or find out why they are slow.
             runbook_url: {{ include "taskstore.page" (list . "monitoring.md#when-a-queue-does-not-empty") }}
         - alert: TaskStoreTaskWaitsTooLong
           expr: max by (namespace, taskstore_dev_cluster, queue_namespace, queue) (taskstore_queue_oldest_available_seconds) > {{ int (.Values.metrics.alerts.taskAgeSecondsMax | default 3600) }}
           for: 5m
           labels: {severity: warning}
           annotations:
-            summary: {{ include "taskstore.store" "has a task in the queue {{ $labels.queue_namespace }}/{{ $labels.queue }} that no worker has taken for {{ $value | humanizeDuration }}." }}
-            description: No worker claims from the queue, or tasks of a higher priority always come first.
+            summary: {{ include "taskstore.store" "has a task in queue {{ $labels.queue_namespace }}/{{ $labels.queue }} that has been unclaimed for {{ $value | humanizeDuration }}." }}
+            description: No worker is claiming from the queue, or higher-priority tasks are starving this one.
             runbook_url: {{ include "taskstore.page" (list . "monitoring.md#when-a-queue-does-not-empty") }}
         - alert: TaskStoreTasksFail
           expr: sum by (namespace, taskstore_dev_cluster, queue_namespace, queue) (increase(taskstore_queue_events_total{event=~"failed|abandoned"}[15m])) > 10 and sum by (namespace, taskstore_dev_cluster, queue_namespace, queue) (increase(taskstore_queue_events_total{event=~"failed|abandoned"}[15m])) > sum by (namespace, taskstore_dev_cluster, queue_namespace, queue) (increase(taskstore_queue_events_total{event="completed"}[15m]))
           for: 5m
           labels: {severity: warning}
           annotations:
-            summary: {{ include "taskstore.store" "had {{ $value | humanize }} failed attempts in the queue {{ $labels.queue_namespace }}/{{ $labels.queue }} within 15 minutes, more than tasks were completed." }}
-            description: The last error of each task says why. Lost leases count as failed attempts.
+            summary: {{ include "taskstore.store" "had {{ $value | humanize }} failed attempts in queue {{ $labels.queue_namespace }}/{{ $labels.queue }} in 15 minutes, more than it completed." }}
+            description: See the last error of the tasks. Lease expirations count as failed attempts.
             runbook_url: {{ include "taskstore.page" (list . "monitoring.md#when-tasks-fail") }}
         - alert: TaskStoreDiskNearlyFull
           expr: max by (namespace, taskstore_dev_cluster, pod) (taskstore_disk_high_water) > 0
           for: 1m
           labels: {severity: critical}
           annotations:
-            summary: {{ include "taskstore.store" "refuses new tasks, because the disk of {{ $labels.pod }} is nearly full." }}
-            description: Enlarge spec.storage.size of the TaskStoreCluster, or settle tasks.
+            summary: {{ include "taskstore.store" "is rejecting new tasks because the disk of {{ $labels.pod }} is nearly full." }}
+            description: Increase spec.storage.size of the TaskStoreCluster, or settle tasks.
             runbook_url: {{ include "taskstore.page" (list . "monitoring.md#disk") }}
         - alert: TaskStoreNearlyFull
           expr: max by (namespace, taskstore_dev_cluster) (sum by (namespace, taskstore_dev_cluster, pod) (taskstore_tasks)) / 4e6 > 0.9 or max by (namespace, taskstore_dev_cluster) (taskstore_payload_bytes) / 2 ^ 32 > 0.9 or max by (namespace, taskstore_dev_cluster) (taskstore_records) / 2e6 > 0.9 or max by (namespace, taskstore_dev_cluster) (taskstore_record_bytes) / 2 ^ 28 > 0.9
           for: 5m
           labels: {severity: warning}
           annotations:
-            summary: {{ include "taskstore.store" "has reached {{ $value | humanizePercentage }} of the tasks, payloads or records that it can hold. A full store refuses new ones." }}
-            description: Settle tasks or delete records, or spread them over several stores.
+            summary: {{ include "taskstore.store" "is at {{ $value | humanizePercentage }} of its capacity for tasks, payloads or records. A full store rejects new ones." }}
+            description: Settle tasks or delete records, or spread them across several clusters.
             runbook_url: {{ include "taskstore.page" (list . "tasks.md#limits") }}
         - alert: TaskStoreMemberBehind
           expr: max by (namespace, taskstore_dev_cluster) (taskstore_raft_last_log_index) - on (namespace, taskstore_dev_cluster) group_right () max by (namespace, taskstore_dev_cluster, pod) (taskstore_raft_applied_index) > 10000
@@ -57,6 +57,6 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: {{ include "taskstore.store" "has a member, {{ $labels.pod }}, that is {{ $value }} log entries behind." }}
-            description: Its disk, its node or the network is too slow. Until it catches up, the store has less redundancy.
+            description: Its disk, node or network is too slow. The cluster has less redundancy until it catches up.
             runbook_url: {{ include "taskstore.page" (list . "operating.md#lost-members") }}
 {{- end }}
