@@ -103,3 +103,29 @@ tests:
               summary: TaskStore cluster shop/demo has a task in queue default/idle that has been unclaimed for 1h 40m 0s.
               description: No worker is claiming from the queue, or higher-priority tasks are starving this one.
               runbook_url: https://docs.example.com/taskstore/docs/monitoring.md#when-a-queue-does-not-empty
+
+  - name: a queue alerts at 80 % of its length or size limit
+    interval: 1m
+    input_series:
+      - {series: taskstore_operator_leads, values: 1x30}
+      # Exactly 80 %, but only as the sum of all states.
+      - {series: 'taskstore_queue_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="long",state="available"}', values: 50x30}
+      - {series: 'taskstore_queue_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="long",state="running"}', values: 30x30}
+      - {series: 'taskstore_queue_max_length{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="long"}', values: 100x30}
+      - {series: 'taskstore_queue_unfinished_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="long"}', values: 799x30}
+      - {series: 'taskstore_queue_max_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="long"}', values: 1000x30}
+      - {series: 'taskstore_queue_unfinished_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="large"}', values: 900x30}
+      - {series: 'taskstore_queue_max_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="large"}', values: 1000x30}
+      # 79 %, reported by both the old and the new leader.
+      - {series: 'taskstore_queue_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="below",state="available"}', values: 79x30}
+      - {series: 'taskstore_queue_max_length{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="below"}', values: 100x30}
+      - {series: 'taskstore_queue_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-2",queue_namespace="default",queue="below",state="available"}', values: 79x30}
+      - {series: 'taskstore_queue_max_length{namespace="shop",taskstore_dev_cluster="demo",pod="demo-2",queue_namespace="default",queue="below"}', values: 100x30}
+      - {series: 'taskstore_queue_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="unlimited",state="available"}', values: 900x30}
+      - {series: 'taskstore_queue_unfinished_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="unlimited"}', values: 900000x30}
+    promql_expr_test:
+      - expr: count by (alertname, queue, setting) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="TaskStoreQueueNearLimit", queue="long", setting="max_length"}', value: 1}
+          - {labels: '{alertname="TaskStoreQueueNearLimit", queue="large", setting="max_bytes"}', value: 1}

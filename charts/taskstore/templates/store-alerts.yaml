@@ -35,6 +35,15 @@ spec:
             summary: {{ include "taskstore.store" "had {{ $value | humanize }} failed attempts in queue {{ $labels.queue_namespace }}/{{ $labels.queue }} in 15 minutes, more than it completed." }}
             description: See the last error of the tasks. Lease expirations count as failed attempts.
             runbook_url: {{ include "taskstore.page" (list . "monitoring.md#when-tasks-fail") }}
+        # The ratios are computed per pod, so a queue is not counted twice during a failover.
+        - alert: TaskStoreQueueNearLimit
+          expr: max by (namespace, taskstore_dev_cluster, queue_namespace, queue, setting) (label_replace(sum without (state) (taskstore_queue_tasks) / taskstore_queue_max_length, "setting", "max_length", "", "") or label_replace(taskstore_queue_unfinished_bytes / taskstore_queue_max_bytes, "setting", "max_bytes", "", "")) >= 0.8
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: {{ include "taskstore.store" "has queue {{ $labels.queue_namespace }}/{{ $labels.queue }} at {{ $value | humanizePercentage }} of its {{ $labels.setting }}." }}
+            description: At the limit, new tasks for this queue are rejected with QUEUE_FULL. Add workers, slow down the producers, or raise the limit.
+            runbook_url: {{ include "taskstore.page" (list . "queues.md") }}
         - alert: TaskStoreDiskNearlyFull
           expr: max by (namespace, taskstore_dev_cluster, pod) (taskstore_disk_high_water) > 0
           for: 1m
