@@ -72,8 +72,8 @@ spec:
           for: 5m
           labels: {severity: warning}
           annotations:
-            summary: {{ include "taskstore.store" "has an invalid spec. Changes to it are not applied." }}
-            description: The Progressing condition of the TaskStoreCluster names the field and the rule.
+            summary: {{ include "taskstore.store" "has an invalid spec, which is not applied." }}
+            description: The Progressing condition of the TaskStoreCluster names the field and the rule. Without an earlier valid spec, the cluster is not reconciled and no other alert reports its problems.
             runbook_url: {{ include "taskstore.page" (list . "operating.md#change-a-store") }}
         - alert: TaskStoreLogNotShipped
           expr: max by (namespace, taskstore_dev_cluster) (taskstore_operator_cluster_data_loss_window_seconds{log_shipping="true"}) > 300
