@@ -1,5 +1,4 @@
-//! Checks the alerts and dashboards of the operator's chart with Prometheus' own tool: it understands every rule and
-//! query, and `alerts.test.yaml` says which alerts fire for which metrics.
+//! Checks the chart's alerts and dashboard queries with promtool, and runs the alert tests in `alerts.test.yaml`.
 
 use crate::binaries;
 use crate::process::{output, program};

@@ -1,11 +1,10 @@
-//! The operator before a real API server, without kubelets: builds what `operator/examples/real` takes, and runs it.
+//! `cargo operator`: tests the operator against a real API server without kubelets, using `operator/examples/real`.
 
 use crate::kubernetes;
 use crate::programs::{self, OPERATOR};
 use anyhow::{Context, Result, ensure};
 use std::path::Path;
 
-/// What to do there.
 #[derive(clap::Args, Debug, Default)]
 pub struct Selection {
     /// `crashes`, `figures` or both; `--clusters 1000`; `--jobs 8`
@@ -22,7 +21,7 @@ pub async fn main(selection: &Selection) -> Result<()> {
     run.arg(path("kubernetes", &kubernetes))
         .arg(path("operator", &operator))
         .args(&selection.arguments);
-    let ended = run.status().await.context("start it")?;
-    ensure!(ended.success(), "the operator did not do as it should");
+    let ended = run.status().await.context("start the operator tests")?;
+    ensure!(ended.success(), "the operator tests failed");
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! Images and files for people who install without these sources. `cargo images` pushes both images to a registry;
-//! `cargo artifacts` writes all files of a release and can push the images, too.
+//! `cargo images` pushes both images to a registry. `cargo artifacts` writes all files of a release, and can push the
+//! images too.
 
 use crate::images::{self, Architecture};
 use crate::process::{output, program};
@@ -13,9 +13,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-/// Programs that people run themselves.
+/// Binaries that are published for download.
 const FOR_PEOPLE: [&str; 2] = [NODE, PLUGIN];
-/// The names of the pushed images with their digests, for those who sign them.
+/// Lists the pushed images with their digests, for signing.
 const PUSHED: &str = "images.txt";
 const CHECKSUMS: &str = "SHA256SUMS";
 const CHARTS: [&str; 2] = ["taskstore-crds", "taskstore"];
@@ -23,17 +23,17 @@ const CHARTS: [&str; 2] = ["taskstore-crds", "taskstore"];
 /// How images are built and pushed.
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub struct How {
-    /// Compiles quickly, for tests: the programs are larger and slower.
+    /// Use the quick profile, for tests. The binaries are larger and slower
     #[arg(long)]
     pub quick: bool,
-    /// The registry speaks HTTP without TLS.
+    /// Push over plain HTTP
     #[arg(long)]
     pub plain_http: bool,
 }
 
 #[derive(Args, Debug)]
 pub struct Images {
-    /// The registry, with a folder if it has some, like `registry.example.com/team`.
+    /// Registry and optional path, such as `registry.example.com/team`
     #[arg(long = "push", value_name = "REGISTRY")]
     registry: String,
     #[command(flatten)]
@@ -42,26 +42,26 @@ pub struct Images {
 
 #[derive(Args, Debug)]
 pub struct Artifacts {
-    /// Where the images can be pulled from, like `registry.example.com/team`.
+    /// Registry that the images are pulled from, such as `registry.example.com/team`
     #[arg(long)]
     pub registry: String,
-    /// Pushes the images there, and lists them with their digests in `images.txt`.
+    /// Push the images, and list them with their digests in `images.txt`
     #[arg(long)]
     pub push: bool,
-    /// The folder to write: an empty one, or that of an earlier release, which is replaced. Default: `artifacts` in the target folder.
+    /// Output directory. It must be empty or hold an earlier release, which is replaced [default: target/artifacts]
     #[arg(long)]
     pub into: Option<PathBuf>,
-    /// The tag of the release. Refused unless it names the version of these sources.
+    /// Release tag. It must match the crate version
     #[arg(long)]
     pub tag: Option<String>,
-    /// Leaves out the architecture that this machine does not have.
-    #[arg(long)]
+    /// Build only for this machine's architecture
+    #[arg(long, alias = "only-here")]
     pub only_here: bool,
     #[command(flatten)]
     pub how: How,
 }
 
-/// Pushes both images for this machine's architecture, and says how to install them.
+/// Pushes both images for this machine's architecture, and prints the install command.
 pub async fn push(settings: &Images) -> Result<()> {
     let registry = registry(&settings.registry)?;
     host::bring(&[("buildah", "buildah")]).await?;
@@ -78,14 +78,14 @@ pub async fn push(settings: &Images) -> Result<()> {
     Ok(())
 }
 
-/// Writes a release, and returns its folder.
+/// Writes a release, and returns its directory.
 pub async fn write(settings: &Artifacts) -> Result<PathBuf> {
     let registry = registry(&settings.registry)?;
     if let Some(tag) = &settings.tag {
         let named = tag.strip_prefix('v').unwrap_or(tag);
         ensure!(
             named == VERSION,
-            "--tag is {tag}, and these sources are {VERSION}"
+            "--tag is {tag}, but the crate version is {VERSION}"
         );
     }
     let architectures = match settings.only_here {
@@ -166,7 +166,7 @@ async fn publish(reference: &str, archives: &[PathBuf], how: How) -> Result<Stri
     step(&format!("Push {reference}"), push).await
 }
 
-/// Packs both charts with the names of these images as their default values.
+/// Packages both charts with these images as their defaults.
 async fn charts(registry: &str, folder: &Path) -> Result<()> {
     let helm = binaries::helm().await?;
     let work = tempfile::tempdir()?;
@@ -179,7 +179,7 @@ async fn charts(registry: &str, folder: &Path) -> Result<()> {
             let mut text = fs::read_to_string(&values)?;
             for name in [NODE, OPERATOR] {
                 let own = format!("repository: {name}\n");
-                ensure!(text.contains(&own), "{chart} does not hold {own:?}");
+                ensure!(text.contains(&own), "{chart} does not contain {own:?}");
                 text = text.replace(&own, &format!("repository: {registry}/{name}\n"));
             }
             fs::write(&values, text)?;
@@ -197,7 +197,7 @@ async fn wheel(folder: &Path) -> Result<()> {
     output(&mut wheel).await.map(drop)
 }
 
-/// Writes the list of the programs' dependencies, in the format of CycloneDX.
+/// Writes a CycloneDX SBOM of the binaries.
 async fn parts_list(folder: &Path) -> Result<()> {
     let mut tree = cargo(&["tree", "--locked", "--edges=normal", "--target=all"]);
     tree.args(["--package=taskstore-node", "--package=taskstore-operator"]);
@@ -212,7 +212,7 @@ async fn parts_list(folder: &Path) -> Result<()> {
         let (name, version) = (words.next(), words.next());
         let (name, version) = name.zip(version).context("a package has a version")?;
         let version = version.trim_start_matches('v');
-        // A repeated package ends with a star.
+        // cargo marks a repeated package with `(*)`.
         let license = license.trim_end_matches(" (*)").replace('/', " OR ");
         let part = json!({
             "type": "library",
@@ -235,7 +235,7 @@ async fn parts_list(folder: &Path) -> Result<()> {
     });
     fs::write(folder.join("sbom.cdx.json"), format!("{list:#}\n"))?;
     say(&format!(
-        "The programs are made of {} packages",
+        "The SBOM lists {} packages",
         parts.len()
     ));
     Ok(())
@@ -249,7 +249,7 @@ fn reference(registry: &str, name: &str) -> String {
     format!("{registry}/{name}:{VERSION}")
 }
 
-/// Returns the registry in lower case: the name of an account may have capitals, but the name of an image must not.
+/// Lowercases the registry, because account names may have capitals and image names must not.
 fn registry(given: &str) -> Result<String> {
     let registry = given.trim_end_matches('/').to_lowercase();
     let fits = |c: char| c.is_ascii_alphanumeric() || "-._:/[]".contains(c);

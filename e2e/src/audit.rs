@@ -1,4 +1,4 @@
-//! Reads from the local API server's audit log what pods have requested.
+//! Reads the requests of pods from the local API server's audit log.
 
 use crate::local::layout::audit_log;
 use anyhow::{Context, Result};
@@ -15,7 +15,6 @@ pub struct Audit {
     bytes_before: u64,
 }
 
-/// A request that the API server has answered.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Request {
@@ -56,8 +55,8 @@ impl Request {
         pods?.first().map(String::as_str)
     }
 
-    /// Whether this is a read by which the operator checks that a store still has its Secrets. A read of the store
-    /// itself counts, because the operator makes one before it acts.
+    /// Whether this is part of the operator's periodic check of a cluster's Secrets. That includes reading the cluster
+    /// itself, which the operator does before it acts.
     pub fn is_look_at_secrets(&self) -> bool {
         let read = ["secrets", "configmaps", "taskstoreclusters"];
         self.verb == "get" && read.contains(&self.resource())

@@ -1,4 +1,4 @@
-//! Programs of others that the checks run: made once from pinned versions, then found in the cache.
+//! Third-party tools at pinned versions, built or downloaded once and then cached.
 
 use crate::cache::{self, Key};
 use crate::process::{find, output, program};
@@ -8,7 +8,7 @@ use crate::{host, kubernetes, python};
 use anyhow::{Result, bail};
 use std::path::PathBuf;
 
-/// Programs for tests are compiled a third quicker without inlining and without data for a debugger.
+/// Without inlining and debug info, Go compiles a third faster.
 pub const QUICKLY: &str = "-gcflags=all=-l -dwarf=false";
 const HELM: &str = "v4.3.1";
 const VERSITYGW: &str = "v1.8.0";
@@ -26,7 +26,6 @@ pub async fn versitygw() -> Result<PathBuf> {
     installed("versitygw", package, VERSITYGW, "about a minute").await
 }
 
-/// The real helm.
 pub async fn helm() -> Result<PathBuf> {
     if let Some(folder) = kubernetes::packages().await {
         return Ok(folder.join("helm"));
@@ -34,24 +33,22 @@ pub async fn helm() -> Result<PathBuf> {
     installed("helm", "helm.sh/helm/v4/cmd/helm", HELM, "about 4 minutes").await
 }
 
-/// Prometheus' tool for rules.
 pub async fn promtool() -> Result<PathBuf> {
     debian("prometheus", "promtool").await
 }
 
-/// A registry of images.
+/// A container registry.
 pub async fn registry() -> Result<PathBuf> {
     debian("docker-registry", "docker-registry").await
 }
 
-/// A program from a Debian package that also has a server. The package is unpacked and not installed: the server would
-/// start.
+/// Extracts a binary from a Debian package without installing it, which would start its server.
 async fn debian(package: &str, name: &str) -> Result<PathBuf> {
     if let Some(installed) = find(name) {
         return Ok(installed);
     }
     if find("apt-get").is_none() {
-        bail!("{name} is missing: install what Debian calls {package}");
+        bail!("{name} is missing: install it (Debian package {package})");
     }
     let folder = cache::entry("debian", package, &Key::default(), async |fresh| {
         let download = async || {
@@ -71,25 +68,24 @@ async fn debian(package: &str, name: &str) -> Result<PathBuf> {
     Ok(folder.join("usr/bin").join(name))
 }
 
-/// The linter of GitHub's workflows.
 pub async fn actionlint() -> Result<PathBuf> {
     let package = "github.com/rhysd/actionlint/cmd/actionlint";
     installed("actionlint", package, ACTIONLINT, "half a minute").await
 }
 
-/// The emulator of Azure's storage, by its makers.
+/// The Azure Storage emulator.
 pub async fn azurite() -> Result<PathBuf> {
     let wanted = format!("azurite@{AZURITE}");
     let folder = packages("azurite", &[&wanted, AZURITE_BEFORE]).await?;
     Ok(folder.join(".bin/azurite-blob"))
 }
 
-/// The folder with the libraries that drive a browser and check what it shows.
+/// Returns the `node_modules` directory for browser tests.
 pub async fn browser_libraries() -> Result<PathBuf> {
     packages("browser", &BROWSER_LIBRARIES).await
 }
 
-/// Returns a folder in which npm has installed the packages that these arguments name.
+/// Installs npm packages, and returns their `node_modules` directory.
 async fn packages(name: &str, wanted: &[&str]) -> Result<PathBuf> {
     host::bring(&[("nodejs", "node"), ("npm", "npm")]).await?;
     let key = wanted
@@ -106,7 +102,7 @@ async fn packages(name: &str, wanted: &[&str]) -> Result<PathBuf> {
     Ok(folder.join("node_modules"))
 }
 
-/// The libraries and tools that the Python package names, without the package.
+/// The Python package's dependencies and tools, without the package itself.
 pub async fn python() -> Result<python::Tools> {
     const PROGRAMS: &[(&str, &str)] = &[
         ("openssl", "openssl"),
@@ -128,7 +124,7 @@ pub async fn python() -> Result<python::Tools> {
     Ok(python::Tools { folder })
 }
 
-/// A published Go program at a pinned version.
+/// A published Go binary at a pinned version.
 pub async fn installed(name: &str, package: &str, version: &str, long: &str) -> Result<PathBuf> {
     let key = Key::default()
         .text(&go_version().await?)
@@ -151,7 +147,7 @@ pub async fn installed(name: &str, package: &str, version: &str, long: &str) -> 
 
 pub fn go<const N: usize>(arguments: [&str; N]) -> tokio::process::Command {
     let mut command = program("go", arguments);
-    // Without C the programs run on any Linux and in an empty image.
+    // Static binaries run on any Linux and in an empty image.
     command.env("CGO_ENABLED", "0");
     command
 }

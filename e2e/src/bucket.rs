@@ -1,6 +1,5 @@
-//! The S3 server beside the local Kubernetes, as its users see it: its address, its credentials and a bucket on
-//! it. A bucket outlives the Kubernetes when `down` is told to keep it. Keys and certificates are new with each
-//! `up`.
+//! The local S3 server as its clients see it: endpoint, credentials and bucket. A bucket can outlive the cluster, but
+//! keys and certificates are new with each `up`.
 
 use crate::cluster::Cluster;
 use crate::local::layout::{
@@ -37,7 +36,7 @@ pub fn ca_file() -> PathBuf {
     pki().join("ca.crt")
 }
 
-/// Returns the credentials that the server accepts, under the names that S3 clients use for them.
+/// Returns the server's credentials as environment variables.
 pub fn credentials() -> Result<[(&'static str, String); 2]> {
     let secret = fs::read_to_string(s3_secret()).context("there is no local cluster")?;
     Ok([
@@ -51,7 +50,7 @@ pub fn url(prefix: &str) -> String {
     format!("s3://{S3_BUCKET}/{prefix}")
 }
 
-/// Returns the bucket's folder on this machine, in which each object is a file.
+/// Returns the bucket's directory, in which each object is a file.
 pub fn folder() -> PathBuf {
     buckets().join(S3_BUCKET)
 }
@@ -63,7 +62,7 @@ pub async fn make() -> Result<()> {
     fs::create_dir_all(&folder).with_context(|| format!("make {}", folder.display()))
 }
 
-/// Writes the encryption key to a folder, so that this machine can read the bucket too.
+/// Writes the encryption key to a directory, so that this machine can read the bucket too.
 pub fn write_keys(folder: &Path) -> Result<()> {
     fs::create_dir_all(folder)?;
     let file = folder.join(KEY_ID);

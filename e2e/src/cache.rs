@@ -1,7 +1,7 @@
-//! A cache of build results outside the tree. Each is found by the hash of all its inputs.
+//! A cache of build results outside the source tree, keyed by the hash of their inputs.
 //!
-//! An entry is a folder that appears by one rename, so a killed build leaves only a temporary
-//! folder, which the next build of that name removes.
+//! An entry is a directory that is published by an atomic rename, so a killed build leaves only a temporary directory,
+//! which the next build removes.
 
 use anyhow::{Context, Result};
 use std::fs;
@@ -9,7 +9,7 @@ use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-/// How many older entries of one name are kept beside the newest, so that switching branches needs no new build.
+/// Older entries kept per name, so that switching branches does not rebuild.
 const OLDER_KEPT: usize = 3;
 
 /// `$XDG_CACHE_HOME/taskstore`, or `~/.cache/taskstore`.
@@ -24,7 +24,7 @@ pub fn root() -> Result<PathBuf> {
     Ok(base.join("taskstore"))
 }
 
-/// Hash of everything an entry is made from.
+/// Hash of all inputs of an entry.
 #[derive(Default)]
 pub struct Key(blake3::Hasher);
 
@@ -49,7 +49,7 @@ impl Key {
     }
 }
 
-/// The entry's folder, made by `build` (which gets an empty folder to fill) when it is not there.
+/// Returns the entry's directory. On a miss, `build` fills an empty directory first.
 pub async fn entry<F>(
     kind: &str,
     name: &str,
@@ -66,7 +66,7 @@ where
     }
     let fresh = shelf.join(format!(".{name}.new"));
     fs::create_dir_all(&shelf)?;
-    // Two sessions may want the same entry: the second waits and then finds it.
+    // If two processes want the same entry, the second waits and then finds it.
     let _lock = lock(&shelf.join(format!(".{name}.lock"))).await?;
     if finished.is_dir() {
         return Ok(finished);
@@ -81,7 +81,7 @@ where
     Ok(finished)
 }
 
-/// An exclusive lock that ends with the returned file, also when the process is killed.
+/// Takes an exclusive lock, which is released when the file is closed or the process dies.
 pub async fn lock(path: &Path) -> Result<fs::File> {
     let file = fs::OpenOptions::new()
         .create(true)

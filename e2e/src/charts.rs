@@ -1,5 +1,5 @@
-//! Checks both charts with every file of values in their `ci` folders: `helm lint` accepts them, and what they render
-//! is read as strictly as by the API server.
+//! Lints and renders both charts with every values file in their `ci` directories, and parses the output as strictly as
+//! the API server.
 
 use crate::process::{output, program};
 use crate::programs::workspace;
@@ -17,8 +17,7 @@ use serde::de::DeserializeOwned;
 use serde_norway::{Deserializer, Value, from_value};
 use std::path::{Path, PathBuf};
 
-/// A release and its namespace: the usual ones, and names that Helm and Kubernetes allow as well. YAML reads the
-/// namespace `1e3` as a number unless it is quoted.
+/// Release names and namespaces: the usual ones, and unusual but valid ones. YAML reads an unquoted `1e3` as a number.
 const PLACES: [(&str, &str); 2] = [("taskstore", "taskstore-system"), ("2.store", "1e3")];
 
 /// The values with which the operator's chart has alerts, monitors and dashboards.
@@ -91,14 +90,14 @@ fn check_wanted(values: &Path, text: &str) -> Result<()> {
     for part in wanted.flat_map(|(_, parts)| *parts) {
         ensure!(
             text.contains(part),
-            "with {values:?} nothing is {part:?}:\n{text}"
+            "with {values:?} the output lacks {part:?}:\n{text}"
         );
     }
     Ok(())
 }
 
-/// Reads every object of a rendered chart. Duplicate keys are errors, and so are numbers in place of text and values that
-/// no label can have.
+/// Parses every object of a rendered chart. Rejects duplicate keys, numbers in place of strings, and invalid label
+/// values.
 pub fn read(text: &str) -> Result<()> {
     for document in Deserializer::from_str(text) {
         let object = Value::deserialize(document)?;
@@ -131,14 +130,14 @@ fn read_object(object: &Value) -> Result<()> {
                 !name.contains('.') && name.starts_with(|c: char| c.is_ascii_lowercase());
             ensure!(
                 is_label && name.len() <= 63,
-                "no Service can be called {name}"
+                "invalid Service name {name}"
             );
             of::<Service>(object)?;
         }
         "ServiceAccount" => of::<ServiceAccount>(object)?,
         // Kinds of the Prometheus Operator.
         "PodMonitor" | "PrometheusRule" | "ServiceMonitor" => {}
-        kind => bail!("the kind {kind:?} is not known here"),
+        kind => bail!("unknown kind {kind:?}"),
     }
     check_labels(object)
 }
@@ -159,7 +158,7 @@ fn check_labels(value: &Value) -> Result<()> {
                 let is_fit = text.len() <= 63 && text.chars().all(is_inner);
                 ensure!(
                     is_fit && is_end(text.chars().next()) && is_end(text.chars().last()),
-                    "no label can have the value {text:?}, as {key:?} has"
+                    "label {key:?} has the invalid value {text:?}"
                 );
             }
         }

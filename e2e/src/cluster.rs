@@ -1,17 +1,16 @@
-//! A Kubernetes to talk to: the local one, or any that a kubeconfig leads to. Node faults and
-//! image loading exist only for the local one.
+//! The Kubernetes cluster under test: the [`local`] one, or any that a kubeconfig points to. Node faults and image
+//! loading work only on the local one.
 
 use crate::process::{feed, find, output, program};
 use crate::{binaries, kubernetes, local};
 use anyhow::{Context, Result, bail};
 use std::path::{Path, PathBuf};
 
-/// Where a Kubernetes comes from: the harness or the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// The cluster on this machine, whose nodes may be killed. The run that made it may also take it down.
+    /// The cluster on this machine, whose nodes may be killed. The run that created it may also delete it.
     Local(local::Found),
-    /// A cluster of the user's, in which the harness only adds and removes objects of its own.
+    /// The user's cluster, in which the harness only adds and removes its own objects.
     Given,
 }
 
@@ -23,7 +22,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Opens the given cluster, or else the local one, which is brought up if it does not run.
+    /// Connects to the kubeconfig's cluster, or else to the local one, starting it if necessary.
     pub async fn open(kubeconfig: Option<&Path>) -> Result<Self> {
         let Some(path) = kubeconfig else {
             let found = local::up().await?;
@@ -40,7 +39,7 @@ impl Cluster {
             "there is no kubeconfig at {}",
             kubeconfig.display()
         );
-        // The user's own tools fit the user's cluster, and need not be built.
+        // Prefer the user's kubectl: it matches their cluster and needs no build.
         let kubectl = match find("kubectl") {
             Some(file) => file,
             None => kubernetes::components().await?.join("kubectl"),
@@ -67,7 +66,7 @@ impl Cluster {
         self.command(&self.kubectl, arguments)
     }
 
-    /// Runs Helm and returns what it prints. A given cluster gets the user's own Helm, if there is one.
+    /// Runs Helm and returns its output. Prefers the user's Helm on an external cluster.
     pub async fn helm(&self, arguments: &[&str]) -> Result<String> {
         let own = find("helm").filter(|_| self.kind == Kind::Given);
         let helm = match own {
@@ -82,8 +81,7 @@ impl Cluster {
         Ok(kube::Client::try_from(config(&self.kubeconfig).await?)?)
     }
 
-    /// Returns a client that shows every refusal. The usual client retries after "too many requests", which is also how
-    /// an eviction is refused.
+    /// The default client retries on 429, which would hide a rejected eviction.
     pub async fn client_without_retries(&self) -> Result<kube::Client> {
         let mut config = config(&self.kubeconfig).await?;
         config.default_retry = false;
@@ -95,12 +93,12 @@ impl Cluster {
         match self.kind {
             Kind::Local(_) => local::load(archive).await,
             Kind::Given => bail!(
-                "images cannot be put onto the nodes of a given cluster: push them to its registry"
+                "cannot load images into an external cluster: push them to its registry"
             ),
         }
     }
 
-    /// Gives an image on every node of the local cluster a second name.
+    /// Adds a tag to an image on every node of the local cluster.
     pub async fn name(&self, reference: &str, name: &str) -> Result<()> {
         local::name_image(reference, name).await
     }
@@ -112,9 +110,8 @@ impl Cluster {
     }
 }
 
-/// Returns how a client reaches the cluster of a kubeconfig.
 pub async fn config(kubeconfig: &Path) -> Result<kube::Config> {
-    // The provider is chosen once for the process. The error of a second call does no harm.
+    // Fails harmlessly if a provider is already installed.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let config = kube::config::Kubeconfig::read_from(kubeconfig)?;
     let options = kube::config::KubeConfigOptions::default();

@@ -1,11 +1,13 @@
-//! Turns the commands on the pages of the manual into scripts that tests run. The word after a fence's language says
-//! where a block runs. Readers do not see that word.
+//! Turns the code blocks of the manual into test scripts. The word after a fence's language, which readers do not see,
+//! says where the block runs.
 //!
 //! ```text
-//! sh dev      against one member on this machine      yaml apply   kubectl applies it, between the `cluster` blocks
-//! sh cluster  on a Kubernetes with the operator       bash file F  is written to F, for the blocks behind it;
-//! sh python   on this machine, with Python                         python and yaml files, too
-//! sh shown WHY  nowhere, and why
+//! sh dev        against one member on this machine
+//! sh cluster    on a Kubernetes cluster with the operator
+//! sh python     on this machine, with Python
+//! sh shown WHY  never, for the given reason
+//! yaml apply    applied with kubectl, in order with the `cluster` blocks
+//! bash file F   written to F for later blocks; also `python file` and `yaml file`
 //! ```
 
 use std::fmt::Write;
@@ -27,12 +29,12 @@ enum Fence<'a> {
     Shown,
 }
 
-/// Background jobs of a page end with its script.
+/// Kills a page's background jobs when its script exits.
 const BEGIN: &str = "set -eu\ntrap 'kill $(jobs -p) 2> /dev/null || true' EXIT\n";
 /// Ends a here-document. No page has such a line.
 const END: &str = "END-OF-THE-BLOCK";
 
-/// Returns all blocks of a page for one place, in order, as one bash script, or `None` if there are none.
+/// Returns a page's blocks for one target as a bash script, or `None` if there are none.
 pub fn script(page: &str, place: Place) -> Result<Option<String>, String> {
     let mut script = BEGIN.to_owned();
     let mut runs = false;
@@ -60,12 +62,12 @@ pub fn script(page: &str, place: Place) -> Result<Option<String>, String> {
             Fence::File(name) => write!(script, "cat > {name} <<'{END}'\n{text}{END}\n"),
             Fence::Run(_) | Fence::Apply | Fence::Shown => Ok(()),
         };
-        written.expect("a String takes everything that is written to it");
+        written.expect("writing to a String cannot fail");
     }
     Ok(runs.then_some(script))
 }
 
-/// Reads the words after a fence. A shell block without a known word is an error, because it would never be tested.
+/// Parses a fence's info string. An unmarked shell block is an error, because it would never be tested.
 fn fence(info: &str) -> Result<Fence<'_>, String> {
     let words: Vec<&str> = info.split_whitespace().collect();
     match words.as_slice() {
@@ -83,8 +85,7 @@ fn fence(info: &str) -> Result<Fence<'_>, String> {
     }
 }
 
-/// Replaces words of a script, such as the port and the bucket that a page names. A replacement of several lines is
-/// indented like the line that it replaces.
+/// Replaces strings in a script, such as a port or a bucket. A multi-line replacement keeps the line's indentation.
 pub fn rewritten(script: &str, words: &[(&str, String)]) -> String {
     let line = |line: &str| {
         let indent = &line[..line.len() - line.trim_start().len()];

@@ -1,5 +1,4 @@
-//! Reaches the members of a cluster whose pod network is not reachable from this machine. kubectl forwards a
-//! local port to each pod, and is started again after its pod died.
+//! Port forwards to the members, for clusters whose pod network is unreachable from this machine.
 
 use crate::cluster::Cluster;
 use crate::store::READY_LIMIT;
@@ -29,7 +28,7 @@ impl Forward {
     ) -> Result<Self> {
         let (mut addresses, mut kept_open) = (Vec::new(), JoinSet::new());
         for pod in pods {
-            // The port is free now, and hardly anybody else will take it before kubectl does.
+            // The port could be taken before kubectl binds it, but that is unlikely.
             let free = TcpListener::bind("127.0.0.1:0").await?.local_addr()?.port();
             addresses.push(format!("127.0.0.1:{free}"));
             let (cluster, namespace) = (cluster.clone(), namespace.to_owned());
@@ -52,7 +51,7 @@ impl Forward {
             let start = Instant::now();
             while let Err(error) = TcpStream::connect(address).await {
                 if start.elapsed() > READY_LIMIT {
-                    return Err(error).context("kubectl port-forward reaches no member");
+                    return Err(error).context("kubectl port-forward cannot reach any member");
                 }
                 tokio::time::sleep(TRY_AGAIN).await;
             }

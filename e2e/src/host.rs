@@ -1,12 +1,12 @@
-//! Checks that this machine offers root and the Linux tools. On Debian, missing packages are announced and installed;
-//! anywhere else the error names what is missing.
+//! Checks for root and the required Linux tools. Missing packages are installed on Debian, and listed in an error
+//! elsewhere.
 
 use crate::process::{find, output, program};
 use crate::progress::{say, step};
 use anyhow::{Result, bail};
 use std::path::Path;
 
-/// Debian packages, each with a program or file that shows that it is installed.
+/// Debian packages, each with a binary or file that shows that it is installed.
 const PACKAGES: &[(&str, &str)] = &[
     ("buildah", "buildah"),
     ("catatonit", "catatonit"),
@@ -24,7 +24,7 @@ const PACKAGES: &[(&str, &str)] = &[
     ("util-linux", "nsenter"),
 ];
 
-/// Another program may hold Debian's package lock for a while, on a fresh machine above all.
+/// Another process may hold the dpkg lock for a while, especially on a fresh machine.
 const LOCK_WAIT: &str = "-oDPkg::Lock::Timeout=300";
 
 /// Checks everything that the local cluster needs and installs what it may.
@@ -47,7 +47,7 @@ pub async fn prepare() -> Result<()> {
     Ok(())
 }
 
-/// Installs those Debian packages whose file or program is not there.
+/// Installs the Debian packages whose file or binary is missing.
 pub async fn bring(packages: &[(&str, &str)]) -> Result<()> {
     let missing = packages.iter().filter(|(_, proof)| !present(proof));
     let missing: Vec<&str> = missing.map(|(package, _)| *package).collect();
@@ -57,12 +57,11 @@ pub async fn bring(packages: &[(&str, &str)]) -> Result<()> {
     }
 }
 
-/// Says plainly why an ordinary user cannot go on.
 pub fn require_root() -> Result<()> {
     if !rustix::process::geteuid().is_root() {
         bail!(
-            "the local Kubernetes makes namespaces, mounts and cgroups: run this as root, or give a \
-             cluster of your own with --kubeconfig"
+            "the local cluster creates namespaces, mounts and cgroups: run this as root, or pass your \
+             own cluster with --kubeconfig"
         );
     }
     Ok(())
@@ -73,7 +72,7 @@ pub async fn refresh_package_lists() -> Result<()> {
     if !is_debian() || require_root().is_err() {
         bail!("the package index of this machine is empty: run `apt-get update` as root first");
     }
-    say("The package index of this machine is empty: it is fetched now");
+    say("Fetching the package index, which is empty");
     update().await
 }
 
@@ -90,11 +89,11 @@ async fn install(missing: &[&str]) -> Result<()> {
     let list = missing.join(" ");
     if !is_debian() {
         bail!(
-            "these are missing, by their Debian names: {list}\nInstall them, then try again (only on Debian is this done for you)"
+            "missing packages (Debian names): {list}\nInstall them and try again"
         );
     }
     say(&format!(
-        "Missing Debian packages are now installed: {list}"
+        "Installing missing Debian packages: {list}"
     ));
     update().await?;
     let mut install = program(

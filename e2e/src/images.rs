@@ -1,5 +1,4 @@
-//! Container images that hold one static program and nothing else, built with buildah and kept as
-//! archives in the cache.
+//! Container images with a single static binary, built with buildah and cached as OCI archives.
 
 use crate::cache::{self, Key};
 use crate::process::{output, program};
@@ -11,8 +10,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use tokio::sync::OnceCell;
 
-/// Largest size of an image, packed or unpacked. We aim at 25 MiB; the
-/// clients of three object stores have taken the member's beyond that.
+/// Maximum size of an image, packed or unpacked.
 pub const BYTES_MAX: u64 = 28 * 1024 * 1024;
 /// The registry in the names of local images. Nothing is ever pulled from it.
 const REGISTRY: &str = "taskstore.local";
@@ -20,8 +18,7 @@ const REGISTRY: &str = "taskstore.local";
 /// An image archive and the name under which pods find it.
 #[derive(Clone, Debug)]
 pub struct Image {
-    /// `taskstore.local/<program>:<hash>`. The name changes with the content, so any tool that compares names rolls out
-    /// a changed program.
+    /// `taskstore.local/<binary>:<hash>`. The tag changes with the content, so a changed binary is rolled out.
     pub reference: String,
     pub archive: PathBuf,
 }
@@ -47,7 +44,7 @@ pub struct Product {
     pub operator: Image,
 }
 
-/// Packs both programs, where they changed since the last run.
+/// Builds both images with the quick profile, once per process.
 pub async fn product() -> Result<Product> {
     static PRODUCT: OnceCell<Product> = OnceCell::const_new();
     PRODUCT
@@ -56,7 +53,6 @@ pub async fn product() -> Result<Product> {
         .cloned()
 }
 
-/// Packs both programs, built in this way.
 pub async fn packed(build: Build) -> Result<Product> {
     let built = programs::compile_as(build, &[NODE, OPERATOR]).await?;
     let (node, operator) = (built.join(NODE), built.join(OPERATOR));
@@ -83,7 +79,7 @@ async fn pack(name: &str, binary: &Path, containerfile: &str) -> Result<Image> {
     Ok(Image { reference, archive })
 }
 
-/// An archive of one of the product's images under the name by which others pull it.
+/// Builds an archive of one of the product's images under its public name.
 pub async fn archive(
     reference: &str,
     name: &str,
@@ -118,7 +114,7 @@ pub async fn push(reference: &str, archives: &[PathBuf], plain_http: bool) -> Re
     Ok(format!("{repository}@{}", fs::read_to_string(digest)?))
 }
 
-/// A processor architecture, with the names that Rust and images have for it.
+/// A CPU architecture, by its Rust and OCI names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Architecture {
     pub rust: &'static str,
@@ -152,7 +148,7 @@ impl Architecture {
     }
 }
 
-/// Runs buildah with a temporary folder for its images, which is removed when this is dropped.
+/// Runs buildah with a temporary directory for its images, which is removed when this is dropped.
 struct Buildah(tempfile::TempDir);
 
 impl Buildah {
@@ -189,14 +185,13 @@ pub async fn again(image: &Image) -> Result<Image> {
     Ok(Image { reference, archive })
 }
 
-/// How large an image is.
 pub struct Sizes {
     /// Size with compressed layers, as a registry serves the image.
     pub archive_bytes: u64,
     pub unpacked_bytes: u64,
 }
 
-/// Checks what the images promise: one file in them, the program, and an ordinary user to run it.
+/// Checks that the image contains only the binary, and does not run as root.
 pub async fn check(image: &Image, program_name: &str) -> Result<Sizes> {
     let mut sizes = Sizes {
         archive_bytes: fs::metadata(&image.archive)?.len(),
@@ -209,7 +204,7 @@ pub async fn check(image: &Image, program_name: &str) -> Result<Sizes> {
     let blob = |digest: &str| work.path().join("blobs").join(digest.replace(':', "/"));
     ensure!(
         index.manifests.len() == 1,
-        "{} holds {} images",
+        "{} contains {} images",
         image.reference,
         index.manifests.len()
     );
@@ -220,7 +215,7 @@ pub async fn check(image: &Image, program_name: &str) -> Result<Sizes> {
     ensure!(
         user.split(':')
             .all(|id| id.parse().is_ok_and(|id: u32| id > 0)),
-        "{} runs as {user:?} and not as a user and group with numbers above 0",
+        "{} runs as {user:?} instead of a numeric, non-root user and group",
         image.reference
     );
     let mut files = Vec::new();
@@ -231,7 +226,7 @@ pub async fn check(image: &Image, program_name: &str) -> Result<Sizes> {
         for line in text.lines() {
             let fields: Vec<&str> = line.split_whitespace().collect();
             let &[_, _, bytes, _, _, name] = fields.as_slice() else {
-                bail!("{} holds {line:?}", image.reference);
+                bail!("{} contains {line:?}", image.reference);
             };
             sizes.unpacked_bytes += bytes.parse::<u64>()?;
             files.push(name.to_owned());
@@ -239,13 +234,12 @@ pub async fn check(image: &Image, program_name: &str) -> Result<Sizes> {
     }
     ensure!(
         files == [program_name],
-        "{} holds {files:?} and not just {program_name}",
+        "{} contains {files:?} instead of only {program_name}",
         image.reference
     );
     Ok(sizes)
 }
 
-/// Checks the size of an image that people pull.
 pub fn check_size(image: &Image, sizes: &Sizes) -> Result<()> {
     let largest = sizes.archive_bytes.max(sizes.unpacked_bytes);
     ensure!(
@@ -288,9 +282,9 @@ fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<T> {
     serde_json::from_slice(&bytes).with_context(|| format!("parse {}", path.display()))
 }
 
-/// An oci-archive of `program`, under exactly the name by which pods ask for it.
+/// Builds an OCI archive of `binary` under the name `image`.
 ///
-/// The Containerfile copies the program from its context, as plain `docker build` does too.
+/// The Containerfile copies the binary from its context, as plain `docker build` does too.
 pub async fn from_binary(
     program_name: &str,
     image: &str,

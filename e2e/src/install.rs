@@ -17,14 +17,13 @@ pub const RELEASE: &str = "taskstore";
 pub const DEPLOYMENT: &str = "taskstore-operator";
 /// The name of the release of the CRDs.
 pub const CRDS_RELEASE: &str = "taskstore-crds";
-/// Lets Helm adopt objects that `kubectl apply` or an earlier release has made.
+/// Lets Helm adopt objects from `kubectl apply` or an earlier release.
 const TAKE_OVER: &str = "--take-ownership";
 const WAIT: &str = "--timeout=180s";
-/// Limits the play in `with_values`. If the story's own limit came first, the operator's values would not be put back.
+/// Timeout of the body in `with_values`. It must expire before the test's own, or the values would not be restored.
 const PLAY_LIMIT: Duration = Duration::from_mins(8);
 
-/// Builds the images, puts them onto the nodes and applies `charts/install.yaml` with them; returns when the
-/// operator is ready. A second call upgrades to what the checkout holds then.
+/// Builds and loads the images, applies `charts/install.yaml`, and waits for the operator. A second call upgrades it.
 pub async fn from_checkout(cluster: &Cluster) -> Result<Product> {
     let product = product(cluster).await?;
     let manifest = manifest::with_images(&product.node.reference, &product.operator.reference)?;
@@ -45,21 +44,20 @@ pub async fn apply(cluster: &Cluster, manifest: &str) -> Result<()> {
     Ok(())
 }
 
-/// Installs both charts with Helm, which stories use to change the operator's values.
+/// Installs both charts with Helm, so that tests can change the operator's values.
 pub async fn with_helm(cluster: &Cluster) -> Result<Product> {
     let product = product(cluster).await?;
     step("Install both charts", charts(cluster, &product, &[])).await?;
     Ok(product)
 }
 
-/// Builds the images and puts them onto the nodes. A given cluster pulls them from the registry to which the user
-/// pushed them.
+/// Builds the images and loads them onto the nodes. An external cluster pulls the images that the user has pushed.
 async fn product(cluster: &Cluster) -> Result<Product> {
     if cluster.kind == Kind::Given {
         return pushed();
     }
     let product = images::product().await?;
-    step("Put the images onto the nodes", async {
+    step("Load the images onto the nodes", async {
         for (image, program) in [(&product.node, NODE), (&product.operator, OPERATOR)] {
             cluster.load(&image.archive).await?;
             // Under this name a plain `kubectl apply -f charts/install.yaml` finds the image, too.
@@ -125,7 +123,7 @@ pub async fn charts(cluster: &Cluster, product: &Product, values: &[&str]) -> Re
     Ok(())
 }
 
-/// Runs `play` while the operator has other values, given as one `--set` argument. Puts its own values back afterwards.
+/// Runs `body` with other operator values, given as one `--set` argument, and rolls back afterwards.
 pub async fn with_values(
     cluster: &Cluster,
     values: &str,
@@ -145,22 +143,22 @@ pub async fn with_values(
     let told = match cluster.helm(&[&upgrade[..], &in_namespace].concat()).await {
         Ok(_) => match timeout(PLAY_LIMIT, play).await {
             Ok(played) => played,
-            Err(_) => Err(anyhow!("it did not end in {} s", PLAY_LIMIT.as_secs())),
+            Err(_) => Err(anyhow!("timed out after {} s", PLAY_LIMIT.as_secs())),
         },
         Err(error) => Err(error),
     };
     let rollback = ["rollback", RELEASE];
     let back = cluster.helm(&[&rollback[..], &in_namespace].concat()).await;
     told?;
-    back.context("the operator's values are not put back")
+    back.context("roll back the operator's values")
         .map(drop)
 }
 
-/// Returns the images that the user has pushed to the registry from which a given cluster pulls.
+/// Returns the images that the user has pushed to the registry from which an external cluster pulls.
 fn pushed() -> Result<Product> {
     let named = |variable: &str| -> Result<Image> {
         let reference = std::env::var(variable)
-            .with_context(|| format!("{variable} is not set: on a cluster of yours it names the pushed image, with its tag"))?;
+            .with_context(|| format!("{variable} is not set: on an external cluster it must name the pushed image and tag"))?;
         Ok(Image {
             reference,
             archive: std::path::PathBuf::new(),

@@ -1,5 +1,5 @@
-//! Upstream's Kubernetes, as programs for the local cluster. conda-forge's packages arrive in seconds, where a tool for
-//! them is installed. Elsewhere, the programs are built from source.
+//! Upstream Kubernetes binaries for the local cluster. They come from conda-forge if a conda tool is installed, which
+//! takes seconds, and are built from source otherwise.
 
 use crate::binaries::{QUICKLY, go, go_version};
 use crate::cache::{self, Key};
@@ -11,7 +11,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use tokio::sync::OnceCell;
 
-/// The variable that names the version of Kubernetes. The default is the packaged version, if that can be installed.
+/// Selects the Kubernetes version. The default is the packaged one, if available.
 const CHOICE: &str = "TASKSTORE_KUBERNETES";
 const PACKAGED: &str = "1.34";
 const BUILT: &str = "1.35";
@@ -27,7 +27,7 @@ const PACKAGES: [&str; 6] = [
     "etcd=3.4.16",
 ];
 
-/// The programs of the built Kubernetes, which are all one program under several names.
+/// When built from source, these are links to one multi-call binary.
 pub const COMPONENTS: [&str; 7] = [
     "etcd",
     "kube-apiserver",
@@ -38,7 +38,6 @@ pub const COMPONENTS: [&str; 7] = [
     "kubectl",
 ];
 
-/// Where the programs lie.
 #[derive(Clone, Debug)]
 pub struct Kubernetes {
     /// Holds each of `COMPONENTS` under its name.
@@ -46,7 +45,7 @@ pub struct Kubernetes {
     pub coredns: PathBuf,
 }
 
-/// Returns all programs of a cluster. Building them takes about 8 minutes on 2 cores, once.
+/// Returns all binaries of a cluster. Building them takes about 8 minutes on 2 cores, once.
 pub async fn programs() -> Result<Kubernetes> {
     let components = components().await?;
     let coredns = match packages().await {
@@ -63,12 +62,12 @@ pub async fn programs() -> Result<Kubernetes> {
     })
 }
 
-/// Returns the folder that holds each of `COMPONENTS`.
+/// Returns the directory that holds each of `COMPONENTS`.
 pub async fn components() -> Result<PathBuf> {
     let chosen = std::env::var(CHOICE).ok();
     match chosen.as_deref() {
         None | Some(PACKAGED | BUILT) => {}
-        Some(other) => bail!("{CHOICE} is {PACKAGED} or {BUILT}, not {other:?}"),
+        Some(other) => bail!("{CHOICE} must be {PACKAGED} or {BUILT}, not {other:?}"),
     }
     if chosen.as_deref() != Some(BUILT) {
         if let Some(folder) = packages().await {
@@ -76,7 +75,7 @@ pub async fn components() -> Result<PathBuf> {
         }
         if chosen.is_some() {
             let tools = TOOLS.join(", ");
-            bail!("Kubernetes {PACKAGED} comes from conda-forge, which takes one of {tools}");
+            bail!("Kubernetes {PACKAGED} comes from conda-forge, which requires one of {tools}");
         }
     }
     let set = |name: &str, value: &str| format!("-X k8s.io/component-base/version.{name}={value}");
@@ -90,7 +89,7 @@ pub async fn components() -> Result<PathBuf> {
     build("kubernetes", &sources, &flags.join(" "), "about 6 minutes").await
 }
 
-/// Returns the folder with the programs of conda-forge's packages, or nothing where they cannot be had.
+/// Returns the directory with conda-forge's binaries, or `None` if they are unavailable.
 pub async fn packages() -> Option<PathBuf> {
     static FOLDER: OnceCell<Option<PathBuf>> = OnceCell::const_new();
     let folder = FOLDER.get_or_init(async || {
@@ -106,7 +105,7 @@ pub async fn packages() -> Option<PathBuf> {
             Ok(folder) => Some(folder),
             Err(error) => {
                 say(&format!(
-                    "conda-forge's Kubernetes cannot be had: {error:#}"
+                    "cannot fetch Kubernetes from conda-forge: {error:#}"
                 ));
                 None
             }
@@ -115,7 +114,7 @@ pub async fn packages() -> Option<PathBuf> {
     folder.await.clone()
 }
 
-/// Puts the packages' programs into a folder.
+/// Puts the packages' binaries into a directory.
 async fn fetch(tool: &str, folder: &Path) -> Result<()> {
     let whole = folder.join("environment");
     let programs = match tool {
@@ -138,7 +137,7 @@ async fn fetch(tool: &str, folder: &Path) -> Result<()> {
     Ok(fs::remove_dir_all(whole)?)
 }
 
-/// Builds the program of a Go module, and gives it the names of all that it holds.
+/// Builds a Go module, and links the component names to it.
 async fn build(name: &str, folder: &Path, flags: &str, long: &str) -> Result<PathBuf> {
     let mut key = Key::default()
         .text(&go_version().await?)

@@ -1,14 +1,14 @@
-//! Everything that drives the product from outside: a local Kubernetes, images, stories, checks.
+//! Everything that drives the product from outside: a local Kubernetes, images, tests, checks.
 //!
 //! - `local`: upstream Kubernetes on this machine, four workers as namespaces, an S3 server; the only
 //!   module that needs root.
 //! - `audit`: what pods asked that Kubernetes' API server for.
 //! - `bucket`: that S3 server, as those who keep backups see it.
 //! - `cluster`: a Kubernetes to talk to, local or given by a kubeconfig.
-//! - `kubernetes`: upstream's programs for the local one.
+//! - `kubernetes`: upstream's binaries for the local one.
 //! - `images`: the product's two images, and any other single-binary image.
 //! - `artifacts`: images and files of a release, for those who have no sources.
-//! - `programs`: the product's own programs, compiled from this checkout.
+//! - `programs`: the product's own binaries, compiled from this checkout.
 //! - `install`: the product on a cluster, by `kubectl apply` or by its charts.
 //! - `charts`: both charts, rendered with odd values and read again.
 //! - `alerts`: the alerts and dashboards of the chart, by Prometheus' own tool.
@@ -22,7 +22,7 @@
 //! - `python`: the Python package, with its tests and its page.
 //! - `alone`: the operator alone before a real API server: crashes, and what many clusters cost.
 //! - `peers`: the store's speed beside that of Redis.
-//! - `stories`: user stories on a cluster, one function each.
+//! - `stories`: user tests on a cluster, one function each.
 //! - `verify`: all checks by name.
 
 pub mod alerts;

@@ -1,4 +1,4 @@
-//! Command line of everything that runs around the product: `cargo cluster`, `cargo verify`, …
+//! The harness CLI behind `cargo cluster`, `cargo e2e`, `cargo verify` and the other aliases.
 
 use anyhow::Result;
 use clap::{Parser, Subcommand};
@@ -11,7 +11,7 @@ use std::process::ExitCode;
 #[derive(Parser)]
 #[command(
     name = "taskstore-e2e",
-    about = "The local Kubernetes, the demo, the stories and all checks"
+    about = "Development harness: local Kubernetes, demo, e2e tests, checks and releases"
 )]
 struct Arguments {
     #[command(subcommand)]
@@ -20,58 +20,58 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// All files of a release: images, programs, charts, `install.yaml`, the Python package, checksums.
+    /// Build a release: images, binaries, charts, `install.yaml`, the Python package and checksums
     Artifacts(artifacts::Artifacts),
-    /// A real Kubernetes on this machine, with an S3 server beside it.
+    /// Manage a local Kubernetes cluster with an S3 server
     ///
-    /// Pods reach the S3 server at https://s3.bucket.svc:7070, this machine at https://198.18.0.3:7070; with
-    /// the path style, and pods the bucket `backups` without it too. Its certificate is of the CA in /var/lib/taskstore-local/pki/ca.crt, its access key id is
-    /// taskstore-local and the secret key is in pki/s3-secret-access-key beside it. A folder in
-    /// /var/lib/taskstore-local-buckets is a bucket.
+    /// Pods reach the S3 server at https://s3.bucket.svc:7070, and this machine at https://198.18.0.3:7070, with
+    /// path-style addressing. Pods can also use virtual-hosted addressing for the bucket `backups`. The CA is
+    /// /var/lib/taskstore-local/pki/ca.crt, the access key ID is taskstore-local, and the secret key is in
+    /// s3-secret-access-key in the same directory. Each directory in /var/lib/taskstore-local-buckets is a bucket.
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// The main job on real input: the machine's Debian index through a replicated store.
+    /// Run the demo: process the Debian package index while killing the leader and the operator
     Demo(demo::Settings),
-    /// The operator alone before a real API server: a crash at every effect, and what many clusters cost it.
+    /// Test the operator against a real API server: crash recovery, and load with many clusters
     Operator(alone::Selection),
-    /// Builds both images, pushes them to a registry, and prints the command that installs them.
+    /// Build and push both images, and print the install command
     Images(artifacts::Images),
-    /// Writes `charts/install.yaml` anew from both charts.
+    /// Regenerate `charts/install.yaml` from both charts
     Manifest,
     /// The speed of the store beside that of Redis with two replicas.
     Peers(peers::Settings),
-    /// User stories on a Kubernetes; all of them, or those named.
+    /// Run end-to-end tests on Kubernetes
     Stories(stories::Selection),
-    /// All checks and tests; or the named parts.
+    /// Run all checks and tests, or the named ones
     Verify(verify::Selection),
 }
 
 #[derive(Subcommand)]
 enum ClusterCommand {
-    /// Brings it up; does nothing when it is up, and switches killed nodes on again.
+    /// Create the cluster, or restart its killed nodes
     Up,
-    /// Removes it without a trace.
+    /// Delete the cluster
     Down {
-        /// Leaves what is in the S3 server's buckets; the next `up` serves it again, under another secret key.
+        /// Keep the S3 buckets. The next `up` serves them again, with a new secret key
         #[arg(long)]
         keep_bucket: bool,
     },
-    /// Says which of its machines and daemons run.
+    /// Show which machines and daemons are running
     Status,
-    /// Builds the product's images, puts them onto every node and installs the operator.
+    /// Build the images, load them onto every node and install the operator
     Install,
-    /// Cuts a node's power.
+    /// Power off a node
     Kill { node: String },
-    /// Switches a killed node on again.
+    /// Power on a killed node
     Start { node: String },
-    /// Drops all packets between these nodes and all others.
+    /// Partition these nodes from all others
     Cut {
         #[arg(required = true)]
         nodes: Vec<String>,
     },
-    /// Ends `cut`.
+    /// Reconnect a partitioned node
     Mend { node: String },
-    /// Makes volumes: the control plane runs this.
+    /// Run the volume provisioner (used by the control plane)
     #[command(hide = true)]
     Provision(local::Provisioner),
 }
@@ -143,7 +143,7 @@ async fn up() -> Result<()> {
         local::Found::Made => format!("up after {:.1} s", start.elapsed().as_secs_f64()),
         local::Found::Running => "already up".to_owned(),
     };
-    say(&format!("The local Kubernetes is {state}. To use it:"));
+    say(&format!("The local cluster is {state}. To use it:"));
     println!(
         "export KUBECONFIG={}",
         local::layout::kubeconfig().display()

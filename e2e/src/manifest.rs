@@ -1,4 +1,4 @@
-//! `charts/install.yaml`: what both charts render with their default values, for people who install without Helm.
+//! `charts/install.yaml`: both charts rendered with their defaults, for installing without Helm.
 
 use crate::binaries;
 use crate::install::{CRDS_RELEASE, NAMESPACE, RELEASE};
@@ -10,7 +10,7 @@ use std::path::PathBuf;
 
 const COMMAND: &str = "cargo harness manifest";
 
-/// Returns the name of a program's image in the manifest: without a registry, tagged with the version.
+/// Returns the name of a binary's image in the manifest: without a registry, tagged with the version.
 pub fn default_image(program: &str) -> String {
     format!("{program}:{}", env!("CARGO_PKG_VERSION"))
 }
@@ -25,7 +25,7 @@ pub fn with_images(node: &str, operator: &str) -> Result<String> {
         let own = format!("{before}{}\n", default_image(program));
         ensure!(
             text.matches(&own).count() == 1,
-            "{} does not hold {own:?} once",
+            "{} does not contain {own:?} exactly once",
             path().display()
         );
         text = text.replace(&own, &format!("{before}{image}\n"));
@@ -33,16 +33,14 @@ pub fn with_images(node: &str, operator: &str) -> Result<String> {
     Ok(text)
 }
 
-/// Writes the manifest anew from the charts.
 pub async fn write() -> Result<()> {
     fs::write(path(), render().await?).context("write the manifest")
 }
 
-/// Fails when the charts render something else than what is committed.
 pub async fn check() -> Result<()> {
     ensure!(
         read()? == render().await?,
-        "{} is not what the charts render: run `{COMMAND}`",
+        "{} is out of date: run `{COMMAND}`",
         path().display()
     );
     Ok(())
@@ -51,7 +49,7 @@ pub async fn check() -> Result<()> {
 async fn render() -> Result<String> {
     let helm = binaries::helm().await?;
     let mut text = format!(
-        "# Made from both charts by `{COMMAND}`.\n\
+        "# Generated from both charts by `{COMMAND}`.\n\
          apiVersion: v1\nkind: Namespace\nmetadata:\n  name: {NAMESPACE}\n"
     );
     for (release, chart) in [(CRDS_RELEASE, "taskstore-crds"), (RELEASE, "taskstore")] {

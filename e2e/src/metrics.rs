@@ -26,8 +26,7 @@ fn read(line: &str) -> Result<(String, f64)> {
     Ok((name.to_owned(), value))
 }
 
-/// Keeps only the counts of admin requests, by method. WatchStatus is left out, because watching a member
-/// orders nothing.
+/// Keeps only the admin request counters. WatchStatus is excluded, because it changes nothing.
 pub fn orders(mut metrics: Metrics) -> Metrics {
     metrics.retain(|name, _| {
         name.starts_with("taskstore_admin_requests_total") && !name.contains("WatchStatus")

@@ -1,4 +1,4 @@
-//! Runs other programs and turns their failures into errors that contain the command and its output.
+//! Runs subprocesses. An error includes the command and its output.
 
 use anyhow::{Context, Result, bail};
 use std::ffi::{OsStr, OsString};
@@ -7,28 +7,28 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
-/// Debian keeps system tools in folders that are not in an ordinary user's PATH.
+/// Debian keeps system tools in directories that are not in an ordinary user's PATH.
 const SYSTEM_FOLDERS: &[&str] = &["/usr/local/sbin", "/usr/sbin", "/sbin"];
 
 /// The unit of times in /proc.
 const TICKS_A_SECOND: f64 = 100.0;
 
-/// Returns where programs are searched: in the user's PATH, then in the folders of system tools.
+/// Returns the user's PATH followed by the system directories.
 pub fn search_path() -> OsString {
     let own = std::env::var_os("PATH").unwrap_or_default();
     let folders = std::env::split_paths(&own).chain(SYSTEM_FOLDERS.iter().map(Into::into));
     std::env::join_paths(folders).expect("folders of a split PATH hold no separator")
 }
 
-/// Returns the time since this process began, or since `taskstore-start` began if that has started it. The time
-/// includes compiling, because `cargo run` turns into the program that it has compiled.
+/// Returns the time since this process started, or since `taskstore-start` did if that is the parent. It includes
+/// compile time, because `cargo run` execs the binary.
 pub fn age() -> Result<Duration> {
     let first = std::env::var("TASKSTORE_STARTED_BY").unwrap_or_else(|_| "self".to_owned());
     let (own, machine) = (
         std::fs::read_to_string(format!("/proc/{first}/stat"))?,
         std::fs::read_to_string("/proc/uptime")?,
     );
-    // The second field is the program's name in brackets. The 22nd is its start, in ticks since the machine's boot.
+    // The second field is the binary's name in brackets. The 22nd is its start, in ticks since the machine's boot.
     let fields = own.rsplit(')').next().unwrap_or_default();
     let started = fields.split_whitespace().nth(19);
     let started: f64 = started.context("/proc/self/stat is short")?.parse()?;
@@ -39,14 +39,14 @@ pub fn age() -> Result<Duration> {
     ))
 }
 
-/// Returns the file of a program, if it is installed.
+/// Looks a binary up in the search path.
 pub fn find(name: &str) -> Option<std::path::PathBuf> {
     std::env::split_paths(&search_path())
         .map(|folder| folder.join(name))
         .find(|file| file.is_file())
 }
 
-/// Builds a command for a program with arguments. `output` and `feed` run it to its end.
+/// Builds a command for a binary with arguments. `output` and `feed` run it to its end.
 pub fn program<I, S>(name: impl AsRef<OsStr>, arguments: I) -> Command
 where
     I: IntoIterator<Item = S>,

@@ -1,4 +1,4 @@
-//! Programs of this checkout, compiled as `.cargo/config.toml` says, and where the checkout lies.
+//! Builds this checkout's binaries with the aliases in `.cargo/config.toml`.
 
 use crate::host;
 use crate::images::Architecture;
@@ -11,21 +11,21 @@ use std::sync::LazyLock;
 
 /// The member.
 pub const NODE: &str = "taskstore";
-/// A member that plays the next version: it knows one more feature level.
+/// A member that simulates the next version, with one more feature level.
 pub const NEXT_NODE: &str = "taskstore-next-version";
 pub const OPERATOR: &str = "taskstore-operator";
 pub const PLUGIN: &str = "kubectl-taskstore";
 
-/// How programs are built. Each way is an alias of cargo, and has the folder of its profile.
+/// A build profile, each with its own cargo alias.
 #[derive(Clone, Copy, Debug)]
 pub enum Build {
-    /// For the demo and the stories.
+    /// For the demo and the tests.
     Quick,
     /// For images.
     Image,
 }
 
-/// Compiles these programs quickly, in one call of cargo, and returns the folder that holds them.
+/// Builds these binaries with the quick profile, and returns their directory.
 pub async fn compile(names: &[&str]) -> Result<PathBuf> {
     compile_as(Build::Quick, names).await
 }
@@ -35,7 +35,7 @@ pub async fn compile_as(build: Build, names: &[&str]) -> Result<PathBuf> {
     run(build, &format!("Compile {}", names.join(", ")), named).await
 }
 
-/// Compiles for these architectures side by side, and returns the folder of each.
+/// Compiles for these architectures concurrently, and returns the directory of each.
 pub async fn compile_for(
     build: Build,
     names: &[&str],
@@ -50,7 +50,7 @@ pub async fn compile_for(
         let library = output(&mut ask).await?;
         ensure!(
             Path::new(library.trim()).is_dir(),
-            "Rust has no library for {target}: run `rustup target add {target}`, or leave it out with --only-here"
+            "Rust has no library for {target}: run `rustup target add {target}`, or skip it with --native-only"
         );
         let (package, linker) = (
             format!("gcc-{}-linux-gnu", architecture.rust.replace('_', "-")),
@@ -93,8 +93,8 @@ async fn run<'a>(
     Ok(target.join(folder))
 }
 
-/// The cargo that started us, or the one on the path, in the checkout. The variables about this package are
-/// removed: a build script that reads them would run again, and all its dependents would be compiled again.
+/// A cargo command in the checkout. This package's variables are removed, because a build script that reads them would
+/// rerun and trigger a rebuild.
 pub fn cargo(arguments: &[&str]) -> tokio::process::Command {
     let mut command = program(
         std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()),
@@ -111,7 +111,6 @@ pub fn cargo(arguments: &[&str]) -> tokio::process::Command {
     command
 }
 
-/// The folder in which cargo leaves what it builds.
 pub async fn target_folder() -> Result<PathBuf> {
     #[derive(Deserialize)]
     struct Metadata {
@@ -133,8 +132,8 @@ pub fn workspace() -> &'static Path {
         .expect("this crate is one folder below the workspace")
 }
 
-/// The folder of this crate in the checkout that cargo runs now. This program may have been compiled in another
-/// checkout, when two of them share a target folder.
+/// This crate's directory in the current checkout. The binary may have been built in another checkout that shares the
+/// target directory.
 pub fn harness() -> &'static Path {
     static FOLDER: LazyLock<PathBuf> = LazyLock::new(|| {
         let now = std::env::var_os("CARGO_MANIFEST_DIR");

@@ -1,4 +1,4 @@
-//! One line per step on standard error, with its time. A long step reports every 10 s that it still runs.
+//! Progress output: one timed line per step on stderr, and a heartbeat every 10 s during a long step.
 
 use anyhow::{Context, Result};
 use std::future::Future;
@@ -6,13 +6,13 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 const STILL_ALIVE_EVERY: Duration = Duration::from_secs(10);
-/// Shorter steps do not explain where a run's time went.
+/// Shorter steps are left out of the time summary.
 const WORTH_TELLING: Duration = Duration::from_secs(5);
 
-/// The steps of this run that took long, in the order in which they ended.
+/// The long steps of this run, in order of completion.
 static SPENT: Mutex<Vec<(String, Duration)>> = Mutex::new(Vec::new());
 
-/// Runs a step under a name that also opens its error.
+/// Runs a step. Its name is added as context to any error.
 pub async fn step<T>(name: &str, work: impl Future<Output = Result<T>>) -> Result<T> {
     let start = Instant::now();
     tokio::pin!(work);
@@ -30,7 +30,7 @@ pub async fn step<T>(name: &str, work: impl Future<Output = Result<T>>) -> Resul
     }
 }
 
-/// Counts time towards `where_time_went`.
+/// Adds an entry to the time summary.
 pub fn spent(name: &str, time: Duration) {
     if time >= WORTH_TELLING {
         let mut spent = SPENT.lock().expect("no holder panics");
@@ -38,7 +38,7 @@ pub fn spent(name: &str, time: Duration) {
     }
 }
 
-/// Returns the long steps of this run, a line each. Steps that ran side by side add up to more than the whole.
+/// One line per long step. Concurrent steps add up to more than the total.
 pub fn where_time_went() -> String {
     let spent = SPENT.lock().expect("no holder panics");
     let rows = spent.iter().map(|(name, time)| row(name, *time) + "\n");

@@ -1,5 +1,5 @@
-//! Checks the Python package: formatting, lints, types, its tests against a real member, and the commands of its page.
-//! They run side by side, because the tests mostly wait.
+//! Checks the Python package: formatting, lints, types, tests against a real member, and the examples in its docs. They
+//! run concurrently, because the tests mostly wait.
 
 use crate::docs::{Place, rewritten, script};
 use crate::process::{output, program, search_path};
@@ -15,18 +15,18 @@ use tokio::process::Command;
 /// The package in the checkout.
 pub const PACKAGE: &str = "node/api/python";
 const PAGE: &str = "docs/python.md";
-/// The time limit of the page, which also ends its background jobs.
+/// Timeout of the docs script and its background jobs.
 const SECONDS_MAX: &str = "120";
 const TESTS_AT_A_TIME: &str = "-n8";
 
-/// The libraries and tools that the package names.
+/// The package's dependencies and development tools.
 pub struct Tools {
-    /// The folder that `install` has filled.
+    /// The directory that `install` has filled.
     pub folder: PathBuf,
 }
 
 impl Tools {
-    /// Lets a command find the libraries and this package. Python then writes nothing into the checkout.
+    /// Puts the package and its dependencies on PYTHONPATH, and keeps bytecode out of the checkout.
     pub fn equip(&self, command: &mut Command) {
         let libraries = [workspace().join(PACKAGE).join("src"), self.libraries()];
         command
@@ -34,7 +34,7 @@ impl Tools {
             .env("PYTHONDONTWRITEBYTECODE", "1");
     }
 
-    /// Returns a PATH on which these folders and the tools come first.
+    /// Returns a PATH on which these directories and the tools come first.
     fn path(&self, first: &[PathBuf]) -> OsString {
         let known = search_path();
         let tools = [self.libraries().join("bin")];
@@ -81,7 +81,7 @@ pub async fn check() -> Result<()> {
     Ok(())
 }
 
-/// Runs the page as a reader does who has `taskstore` and Python, in a folder of its own.
+/// Runs the examples of the Python docs in a temporary directory.
 async fn page(tools: &Tools, programs: PathBuf) -> Result<String> {
     let text = fs::read_to_string(workspace().join(PAGE)).context(PAGE)?;
     let commands = script(&text, Place::Python).map_err(|why| anyhow!("{PAGE}, {why}"))?;
@@ -101,7 +101,7 @@ async fn page(tools: &Tools, programs: PathBuf) -> Result<String> {
         .current_dir(at)
         .env("PATH", tools.path(&[programs]))
         .env("TASKSTORE_ENDPOINTS", format!("127.0.0.1:{client}"));
-    // The page installs the package, but not into the Python of this machine.
+    // The docs install the package, which must not touch this machine's Python.
     bash.env("PYTHONUSERBASE", at.join("installed"))
         .env("PIP_USER", "1")
         .env("PIP_BREAK_SYSTEM_PACKAGES", "1")
@@ -119,7 +119,7 @@ fn free_port() -> Result<u16> {
     Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.port())
 }
 
-/// Builds what the package and its checks need into this folder, as `binaries::python` keeps it.
+/// Installs the package's dependencies and tools into `dir`.
 pub async fn install(folder: &Path) -> Result<()> {
     let wheels = folder.join("wheels");
     let mut collect = program("pip", ["wheel", "--quiet", "--wheel-dir"]);

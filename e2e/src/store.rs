@@ -1,4 +1,4 @@
-//! One TaskStoreCluster on a Kubernetes, which stories wait for, connect to, and damage.
+//! A handle to one TaskStoreCluster, to wait for it, connect to it and inject faults.
 
 use crate::cluster::{Cluster, Kind};
 use crate::forward::Forward;
@@ -19,12 +19,11 @@ use taskstore_api::{Endpoints, Identity, Pem, TaskStoreClient, Trust};
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
 
-/// The limit for everything that a story waits for. It leaves time to pull images, recreate pods and change
-/// voters on a busy machine.
+/// Timeout of every wait in a test. It allows for image pulls, pod restarts and membership changes on a busy machine.
 pub const READY_LIMIT: Duration = Duration::from_secs(180);
 /// The same limit for kubectl.
 pub const KUBECTL_LIMIT: &str = "--timeout=180s";
-/// Connections of one client, each to any member. The client leaves a dead one for the next.
+/// Connections per client, each to any member. The client fails over between them.
 const CONNECTIONS: usize = 3;
 
 #[derive(Clone)]
@@ -33,12 +32,11 @@ pub struct Store {
     pub namespace: String,
     pub name: String,
     pub kube: kube::Client,
-    /// The file in which a pod would have mounted the CA. Without it a client keeps the CA from when it was
-    /// created.
+    /// Simulates the CA file mounted in a pod. Without it a client keeps the CA that it was created with.
     pub ca_file: Option<PathBuf>,
-    /// The client certificate, for a store that asks for one.
+    /// Client certificate, for mutual TLS.
     pub identity: Option<Identity>,
-    /// The file with the token, for a store with rules of access.
+    /// Bearer token file, for a cluster with access rules.
     pub token_file: Option<PathBuf>,
     forward: Arc<OnceCell<Forward>>,
 }
@@ -80,7 +78,7 @@ impl Store {
         Ok(())
     }
 
-    /// Waits until the object is as wanted. If that takes too long, the error shows its status.
+    /// Waits until `met` holds. On timeout, the error includes the status.
     pub async fn until(
         &self,
         what: &str,
@@ -92,12 +90,12 @@ impl Store {
         let Ok(found) = timeout(limit, wait).await else {
             let status = self.get().await.map(|cluster| cluster.status);
             let seconds = limit.as_secs();
-            bail!("{what}: not within {seconds} s; the status is {status:?}");
+            bail!("{what}: timed out after {seconds} s with status {status:?}");
         };
         found?.with_context(|| format!("{what}: {} was deleted", self.name))
     }
 
-    /// Waits until this many voters are Ready, no operation is in flight and the newest spec was observed.
+    /// Waits until this many voters are Ready, no operation is in progress and the newest spec was observed.
     pub async fn ready(&self, replicas: i32, limit: Duration) -> Result<TaskStoreCluster> {
         let what = format!("{}/{} Ready with {replicas}", self.namespace, self.name);
         self.until(&what, limit, |cluster| settled(cluster, replicas))
@@ -126,7 +124,7 @@ impl Store {
         let gone = |pod: Option<&Pod>| pod.is_none();
         timeout(READY_LIMIT, await_condition(self.pods_api(), pod, gone))
             .await
-            .with_context(|| format!("the pod {pod} never ends"))??;
+            .with_context(|| format!("pod {pod} did not terminate"))??;
         Ok(())
     }
 
@@ -134,7 +132,7 @@ impl Store {
         Api::namespaced(self.kube.clone(), &self.namespace)
     }
 
-    /// Whether a claim is kept but will never be used again.
+    /// Whether a PVC is retained but will never be used again.
     pub async fn is_retired(&self, claim: &str) -> Result<bool> {
         let labels = self.claims().get(claim).await?.metadata.labels;
         let retired = labels.and_then(|mut labels| labels.remove(label::RETIRED));
@@ -174,7 +172,7 @@ impl Store {
         let another = |found: Option<&Pod>| found.is_some_and(|found| found.metadata.uid != uid);
         timeout(READY_LIMIT, await_condition(api, pod, another))
             .await
-            .with_context(|| format!("pod {pod} was not made again"))??;
+            .with_context(|| format!("pod {pod} was not recreated"))??;
         Ok(())
     }
 
@@ -224,7 +222,7 @@ impl Store {
         Ok(ips.map(|ip| format!("{ip}:{CLIENT_PORT}")).collect())
     }
 
-    /// Returns one client for each member, so that no member can answer for another.
+    /// Returns one client for each member, so that no member can respond for another.
     pub async fn client_of_each(&self, ca: &Pem) -> Result<Vec<TaskStoreClient>> {
         let addresses = self.address_of_each().await?;
         let client = |address| {
@@ -244,10 +242,10 @@ impl Store {
             .await?
             .data
             .and_then(|mut data| data.remove("ca.crt"))
-            .context("the CA's ConfigMap holds no ca.crt")
+            .context("the CA's ConfigMap has no ca.crt")
     }
 
-    /// Returns the addresses of the store, and the trust settings for its clients.
+    /// Returns the cluster's addresses and TLS settings.
     pub async fn endpoints(&self) -> Result<Endpoints> {
         let ca = match &self.ca_file {
             Some(ca_file) => Pem::File(ca_file.clone()),
@@ -268,10 +266,10 @@ impl Store {
     }
 }
 
-/// The acting operator, which holds the Lease.
+/// The active operator, which holds the Lease.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Acting {
-    /// Names a single process. After a restart the holder is another one, even in the same pod.
+    /// Identifies one process, so it changes on a restart even in the same pod.
     pub holder: String,
 }
 
@@ -283,7 +281,7 @@ impl Acting {
     }
 }
 
-/// Returns the node of the acting operator, so that stories about members can leave that node alone.
+/// Returns the node of the active operator, so that tests about members can leave that node alone.
 pub async fn operator_node(kube: &kube::Client) -> Result<Option<String>> {
     let acting = acting_operator(kube, None).await?;
     let pods: Api<Pod> = Api::namespaced(kube.clone(), install::NAMESPACE);
@@ -307,7 +305,7 @@ pub async fn acting_operator(kube: &kube::Client, other: Option<&Acting>) -> Res
     acting(lease.as_ref()).context("the operators' Lease is gone")
 }
 
-/// Crashes the acting operator, so that its Lease is not released. Returns which one it was.
+/// Crashes the active operator, so that its Lease is not released. Returns which one it was.
 pub async fn kill_operator(cluster: &Cluster, kube: &kube::Client) -> Result<Acting> {
     let pods: Api<Pod> = Api::namespaced(kube.clone(), install::NAMESPACE);
     let mut gone = None;
@@ -327,8 +325,8 @@ pub async fn kill_operator(cluster: &Cluster, kube: &kube::Client) -> Result<Act
     }
 }
 
-/// Sends SIGKILL to a pod's processes, because even a deletion without grace lets them end in an orderly way.
-/// On a given cluster that is impossible, and the deletion has to do.
+/// Sends SIGKILL to a pod's processes, because even a forced deletion lets them shut down cleanly. On an external
+/// cluster, deletion is all that is possible.
 async fn crash(cluster: &Cluster, uid: Option<&str>) -> Result<()> {
     match cluster.kind {
         Kind::Local(_) => local::kill_pod(uid.context("a pod has a UID")?).await,

@@ -1,5 +1,4 @@
-//! All checks by name. `cargo verify` runs every part in this order; `cargo verify fmt clippy`
-//! runs those two. The last line says how many parts passed and failed.
+//! `cargo verify`: runs all checks in order, or the named ones, and prints a summary.
 
 use crate::cluster::{Cluster, Kind};
 use crate::local::{self, Found};
@@ -14,23 +13,22 @@ use std::process::ExitCode;
 use std::time::Instant;
 use tokio::process::Command;
 
-/// Which parts to run, and how much of them.
 #[derive(Args, Debug)]
 pub struct Selection {
-    /// Names of parts; all without any.
+    /// Checks to run [default: all]
     pub parts: Vec<String>,
-    /// Runs every trial of the random tests and every story, as before a release.
+    /// Run all e2e tests and all iterations of the randomized tests, as before a release
     #[arg(long)]
     pub all: bool,
-    /// Any text. It chooses the trials of the random tests and those stories that were never played here.
+    /// Seed for the randomized tests and the sample of e2e tests
     #[arg(long, value_name = "TEXT")]
     pub seed: Option<String>,
-    /// Prints the names and ends.
+    /// List the checks and exit
     #[arg(long)]
     pub list: bool,
 }
 
-/// How much of the random tests and of the stories a run takes.
+/// How much of the randomized and e2e tests to run.
 #[derive(Clone, Debug)]
 enum Extent {
     All,
@@ -63,23 +61,23 @@ macro_rules! parts {
     };
 }
 
-/// Returns the parts in the order of a run. The quickest come first, so that a slip shows in seconds.
+/// The fastest checks come first, so that a mistake shows in seconds.
 fn parts() -> Vec<Part> {
     parts! {
         "fmt" "formatting of Rust and Go" => |_| fmt();
-        "imports" "who imports whom, and what a file must hold" => |_| only("tidy");
+        "imports" "import rules and file conventions" => |_| only("tidy");
         "clippy" "lints of all code" => |_| clippy();
-        "generated" "committed YAML and code equal what the types and the protocol generate" => |_| only("generated");
+        "generated" "generated files are up to date" => |_| only("generated");
         "test" "all tests that need no cluster" => test;
-        "python" "the Python package: lints, types, tests and its page" => |_| python::check();
-        "azure" "backups in Azure's storage, which its emulator plays" => |_| azure();
-        "upgrade" "a rolling update under load, from the earlier program that TASKSTORE_EARLIER names" => |_| upgrade();
-        "workflow" "the workflow that publishes a release" => |_| workflow();
-        "charts" "charts lint and render, also to charts/install.yaml" => |_| charts();
-        "images" "both images hold one file and do not run as root; with --all, they are small" => image_contents;
-        "page" "the page of a store in a real browser" => |_| page::check();
-        "operator" "a crash at every effect of a create before a real API server, and what 20 clusters cost" => |_| before_api_server();
-        "stories" "user stories on a real Kubernetes" => play;
+        "python" "the Python package: lints, types, tests and docs" => |_| python::check();
+        "azure" "backups against the Azure Storage emulator" => |_| azure();
+        "upgrade" "a rolling update under load, from the older binary in TASKSTORE_EARLIER" => |_| upgrade();
+        "workflow" "lints of the release workflow" => |_| workflow();
+        "charts" "Helm charts, alerts and charts/install.yaml" => |_| charts();
+        "images" "both images contain one file and run as non-root; with --all, their size" => image_contents;
+        "ui" "the web UI in a real browser" => |_| page::check();
+        "operator" "operator crashes during a create, and its load with 20 clusters, against a real API server" => |_| before_api_server();
+        "e2e" "end-to-end tests on a real Kubernetes cluster" => play;
     }
 }
 
@@ -96,7 +94,7 @@ pub async fn main(selection: &Selection) -> Result<ExitCode> {
         .filter(|name| !all.iter().any(|part| part.name == **name))
         .collect();
     if !unknown.is_empty() {
-        bail!("no part is called {unknown:?}; --list shows all");
+        bail!("unknown checks {unknown:?}; see --list");
     }
     let chosen = all.iter().filter(|part| {
         selection.parts.is_empty() || selection.parts.iter().any(|name| name == part.name)
@@ -115,7 +113,7 @@ pub async fn main(selection: &Selection) -> Result<ExitCode> {
         let seconds = start.elapsed().as_secs_f64();
         if let Err(error) = &outcome {
             eprintln!("{} failed: {error:#}", part.name);
-            eprintln!("To run it again: cargo verify {} {extent}", part.name);
+            eprintln!("To rerun it: cargo verify {} {extent}", part.name);
             failed += 1;
         }
         lines.push(format!(
@@ -148,7 +146,7 @@ async fn clippy() -> Result<()> {
     succeeded(clippy.args(["--", "-D", "warnings"])).await
 }
 
-/// Runs one test program, which every crate may have.
+/// Runs the integration test of this name in every crate that has one.
 async fn only(program: &str) -> Result<()> {
     cargo_run(&["quick-test", "--workspace", "--test", program]).await
 }
@@ -172,7 +170,7 @@ async fn azure() -> Result<()> {
 
 async fn upgrade() -> Result<()> {
     if std::env::var_os("TASKSTORE_EARLIER").is_none() {
-        say("left out: TASKSTORE_EARLIER names no `taskstore` of an earlier release");
+        say("skipped: set TASKSTORE_EARLIER to the `taskstore` binary of an earlier release");
         return Ok(());
     }
     let mut test = cargo(&["quick-test", "--workspace", "--test", "members"]);
@@ -192,10 +190,10 @@ async fn charts() -> Result<()> {
     charts::check().await
 }
 
-/// The images are built as people pull them only with `--all`, because that takes many minutes.
+/// Release images take many minutes to build, so only `--all` checks them.
 async fn image_contents(extent: Extent) -> Result<()> {
     if given().is_some() {
-        say("left out: a cluster of yours runs the images that you built and pushed");
+        say("skipped: an external cluster runs the images that you pushed");
         return Ok(());
     }
     crate::host::prepare().await?;
@@ -218,7 +216,7 @@ async fn image_contents(extent: Extent) -> Result<()> {
     Ok(())
 }
 
-/// Plays one story of the operator; `cargo operator` plays all.
+/// Runs one operator scenario. `cargo operator` runs all.
 async fn before_api_server() -> Result<()> {
     let arguments = ["--clusters", "20", "--story", "create-3"]
         .map(String::from)
@@ -226,7 +224,7 @@ async fn before_api_server() -> Result<()> {
     alone::main(&alone::Selection { arguments }).await
 }
 
-/// Plays stories. A cluster that this brought up is taken down again; one that was there stays.
+/// Runs the e2e tests, and deletes the cluster afterwards if this run created it.
 async fn play(extent: Extent) -> Result<()> {
     let selection = stories::Selection {
         names: Vec::new(),
@@ -236,7 +234,7 @@ async fn play(extent: Extent) -> Result<()> {
         },
         repeat: 1,
         minutes: 1,
-        // Stories mostly wait; those that need their nodes for themselves run alone in any case.
+        // Tests mostly wait, and those that need exclusive access run alone anyway.
         jobs: 3,
         kubeconfig: given(),
         keep: false,
@@ -248,13 +246,13 @@ async fn play(extent: Extent) -> Result<()> {
     if cluster.kind == Kind::Local(Found::Made) {
         local::down(local::Buckets::Go)
             .await
-            .context("take the cluster down after the stories")?;
+            .context("delete the cluster after the e2e tests")?;
     }
     let report = report?;
     eprint!("{}", report.figures.table());
     if !report.failed.is_empty() {
         bail!(
-            "{} of {} stories failed:\n{}",
+            "{} of {} e2e tests failed:\n{}",
             report.failed.len(),
             report.failed.len() + report.passed,
             report.failed.join("\n")
@@ -267,7 +265,7 @@ fn given() -> Option<std::path::PathBuf> {
     std::env::var_os("TASKSTORE_KUBECONFIG").map(Into::into)
 }
 
-/// Cargo's output goes straight to the reader, because cargo shows its own progress.
+/// Inherits stdout and stderr, because cargo shows its own progress.
 async fn cargo_run(arguments: &[&str]) -> Result<()> {
     succeeded(&mut cargo(arguments)).await
 }

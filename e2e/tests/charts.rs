@@ -1,4 +1,4 @@
-//! The check of the charts refuses what the API server refuses.
+//! The chart check rejects what the API server rejects.
 
 use e2e::charts::read;
 

@@ -1,5 +1,4 @@
-//! The house rules that no compiler checks: which folders are pure, who may see openraft and sled, and what
-//! every file starts with.
+//! Conventions that the compiler cannot check: which code is pure, who may use openraft and sled, and file headers.
 
 #[path = "tidy/operator.rs"]
 mod operator;
@@ -7,7 +6,7 @@ mod operator;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Folders and files that hold decisions only.
+/// Code that must be pure.
 const PURE: &[&str] = &[
     "node/state/src",
     "operator/src/actions",
@@ -18,9 +17,8 @@ const PURE: &[&str] = &[
     "operator/src/world",
     "crds/src",
 ];
-/// Programs that print are not the pure part of their crate.
 const NOT_PURE: &[&str] = &["crds/src/bin"];
-/// Words that a decision must not use: they wait, or reach the clock, chance, the cluster, disk engines or consensus.
+/// Pure code must not await, or use a clock, randomness, a Kubernetes client, a storage engine or Raft.
 const IMPURE: &[&str] = &[
     "async fn",
     ".await",
@@ -45,9 +43,9 @@ const SEES_OPENRAFT: &[&str] = &[
     "node/src/app/crashes",
     "node/tests",
 ];
-/// Marks of code or tests that are left unfinished.
+/// Markers of unfinished code or tests.
 const STUBS: &[&str] = &["todo!(", "unimplemented!(", "#[ignore"];
-/// A test that takes more than `cargo test` has says which part runs it.
+/// An ignored test must name the check that runs it.
 const RUN_BY_A_PART: &str = "#[ignore = \"cargo verify ";
 
 #[test]
@@ -140,7 +138,7 @@ fn root() -> &'static Path {
     root.expect("the crate lies in the workspace")
 }
 
-/// Applies a rule to every Rust file and fails with all that it says.
+/// Applies a rule to every Rust file, and fails with all violations.
 fn check(rule: impl Fn(&Path, &str) -> Option<String>) {
     let root = root();
     let mut files = Vec::new();
@@ -189,7 +187,7 @@ fn within(path: &Path, folders: &[&str]) -> bool {
     folders.iter().any(|folder| path.starts_with(folder))
 }
 
-/// Returns the numbered lines without comments, up to a file's own tests, which the rules do not cover.
+/// Returns the numbered lines without comments, up to the file's test module.
 fn code(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let begin = ["mod tests {", "pub(crate) mod tests {"];
     let begin = begin.map(|begin| text.find(&format!("\n#[cfg(test)]\n{begin}")));
@@ -203,14 +201,14 @@ fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
         .map(|(at, line)| (at + 1, line.split("//").next().unwrap_or_default()))
 }
 
-/// Whether `word` is there and not as the end of a longer name.
+/// Whether `word` occurs other than as the suffix of a longer identifier.
 fn has_word(code: &str, word: &str) -> bool {
     code.match_indices(word).any(|(at, _)| {
         !code[..at].ends_with(|before: char| before.is_alphanumeric() || before == '_')
     })
 }
 
-/// The profile `quick` compiles a crate without an entry slowly, and leaves out its assertions.
+/// Without an entry, the `quick` profile compiles a crate slowly and without debug assertions.
 #[test]
 fn each_crate_of_ours_has_its_entry_in_the_quick_profile() {
     let read = |path: PathBuf| fs::read_to_string(path).expect("a manifest");

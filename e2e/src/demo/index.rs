@@ -46,7 +46,7 @@ pub async fn stanzas() -> Result<Vec<String>> {
     }
     ensure!(
         !stanzas.is_empty(),
-        "the package index of this machine stays empty"
+        "this machine's package index is still empty"
     );
     Ok(stanzas)
 }
@@ -55,7 +55,7 @@ pub async fn stanzas() -> Result<Vec<String>> {
 async fn available() -> Result<Vec<String>> {
     let text = output(&mut program("apt-cache", ["dumpavail"]))
         .await
-        .context("the demo works on the Debian package index of this machine")?;
+        .context("the demo needs this machine's Debian package index")?;
     Ok(text
         .split("\n\n")
         .filter(|stanza| stanza.contains("Package: "))

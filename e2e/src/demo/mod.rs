@@ -1,4 +1,4 @@
-//! `cargo demo`: the product's main job on real input, through a leader's and an operator's death.
+//! `cargo demo`: runs a real workload through a cluster while killing the leader and the operator.
 //!
 //! ```text
 //! apt-cache dumpavail ─▶ producers ─▶ TaskStoreCluster demo ─▶ workers ─▶ results ─▶ totals
@@ -34,18 +34,18 @@ const REPLICAS: i32 = 3;
 const PRODUCERS: usize = 3;
 const WORKERS: usize = 4;
 const SHOW_EVERY: Duration = Duration::from_secs(2);
-/// If no task is settled for this time, the remaining ones count as lost. No kill of the demo stops work for as long.
+/// If no task completes for this long, the rest are reported lost. No failover takes that long.
 const STANDSTILL: Duration = Duration::from_secs(90);
 
 #[derive(Args, Debug)]
 pub struct Settings {
-    /// A cluster of yours instead of the local one.
+    /// Use this cluster instead of the local one
     #[arg(long, env = "TASKSTORE_KUBECONFIG")]
     kubeconfig: Option<PathBuf>,
-    /// The largest number of packages.
+    /// Maximum number of packages to process
     #[arg(long)]
     tasks: Option<usize>,
-    /// Uses the operator that is installed already; nothing is built.
+    /// Use the installed operator and build nothing
     #[arg(long)]
     installed: bool,
 }
@@ -53,7 +53,7 @@ pub struct Settings {
 pub async fn main(settings: &Settings) -> Result<ExitCode> {
     spent("Compile the harness", process::age()?);
     let is_built_here = settings.kubeconfig.is_none() && !settings.installed;
-    // Go and Rust compile side by side: each leaves a core idle at times.
+    // Build Go and Rust concurrently, because each leaves a core idle at times.
     let (cluster, ()) = tokio::try_join!(Cluster::open(settings.kubeconfig.as_deref()), async {
         match is_built_here {
             true => programs::compile(&[NODE, OPERATOR]).await.map(drop),
@@ -63,13 +63,13 @@ pub async fn main(settings: &Settings) -> Result<ExitCode> {
     if !settings.installed {
         install::from_checkout(&cluster).await?;
     }
-    step("Remove what an earlier demo left", remove(&cluster)).await?;
+    step("Clean up the previous demo", remove(&cluster)).await?;
     cluster.kubectl(&["create", "namespace", NAMESPACE]).await?;
     let report = play(&cluster, NAMESPACE, settings.tasks).await?;
     print!("{}", report.table());
     look_around(&cluster);
     println!(
-        "Where {:.1} minutes went:\n{}",
+        "Time spent ({:.1} minutes):\n{}",
         process::age()?.as_secs_f64() / 60.0,
         where_time_went()
     );
@@ -81,7 +81,7 @@ pub async fn main(settings: &Settings) -> Result<ExitCode> {
     })
 }
 
-/// Plays the whole demo in a namespace that exists and is empty.
+/// Runs the demo in an existing, empty namespace.
 pub async fn play(cluster: &Cluster, namespace: &str, tasks: Option<usize>) -> Result<Report> {
     let mut stanzas = step("Read the Debian package index", index::stanzas()).await?;
     stanzas.truncate(tasks.unwrap_or(usize::MAX));
@@ -141,7 +141,7 @@ async fn apply(store: &Store) -> Result<()> {
     store.ready(REPLICAS, READY_LIMIT).await.map(drop)
 }
 
-/// Runs producers, workers and kills, until every task is settled or the work stands still.
+/// Runs producers, workers and kills until every task is settled or progress stalls.
 async fn run(store: &Store, stanzas: Vec<String>) -> Result<(Arc<Ledger>, Kills)> {
     let all = stanzas.len();
     let mut queues = Vec::new();
@@ -184,11 +184,11 @@ async fn run(store: &Store, stanzas: Vec<String>) -> Result<(Arc<Ledger>, Kills)
     }
     match tokio::time::timeout(READY_LIMIT, &mut killer).await {
         Ok(kills) => Ok((ledger, kills??)),
-        Err(_) => bail!("the kills did not end"),
+        Err(_) => bail!("timed out waiting for the failovers"),
     }
 }
 
-/// Kills the leader's pod after a third of the work, and the acting operator's pod after two thirds.
+/// Kills the leader's pod after a third of the work, and the active operator's pod after two thirds.
 async fn kill(store: Store, ledger: Arc<Ledger>, all: usize) -> Result<Kills> {
     let mut progress = ledger.progress.subscribe();
     progress.wait_for(|now| now.completed >= all / 3).await?;
@@ -223,7 +223,7 @@ fn look_around(cluster: &Cluster) {
     let down = "\nTo remove the whole local cluster:\n  cargo cluster down";
     println!(
         "
-The cluster stays up. To look around:
+The cluster stays up. To explore it:
   export KUBECONFIG={}{}
   kubectl --namespace {NAMESPACE} get taskstoreclusters,pods,persistentvolumeclaims -o wide
   kubectl --namespace {NAMESPACE} describe taskstorecluster {NAME}

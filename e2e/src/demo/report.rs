@@ -37,8 +37,7 @@ impl Report {
         created.saturating_sub(self.held.completed)
     }
 
-    /// Returns how many results were accepted beyond the first of each task. Both the store's own counter and
-    /// the answers to the workers are checked, and the higher count is returned.
+    /// Returns the number of duplicate completions: the higher of the store's count and the workers'.
     fn twice(&self) -> u64 {
         let beyond = self.held.stats.completed_total.saturating_sub(self.tasks());
         beyond.max(self.ledger.seen().completed_twice().count() as u64)
@@ -65,7 +64,7 @@ impl Report {
         )
     }
 
-    /// Returns the figures that repeated runs compare.
+    /// Returns the measurements that repeated runs compare.
     pub fn figures(&self) -> [(&'static str, f64); 3] {
         let gap_ms = |gap: Duration| gap.as_secs_f64() * 1e3;
         [
@@ -112,14 +111,14 @@ impl Report {
         }
         let gap = |gap: Duration| format!("{:.0} ms", gap.as_secs_f64() * 1e3);
         let kills = &self.kills;
-        row("write gap at the leader's kill", gap(kills.leader_gap));
-        row("write gap at the operator's kill", gap(kills.operator_gap));
+        row("write gap on leader kill", gap(kills.leader_gap));
+        row("write gap on operator kill", gap(kills.operator_gap));
         row(
-            "who led",
+            "leader",
             format!("{}, then {}", kills.leader_before, kills.leader_after),
         );
         row(
-            "which operator acted",
+            "active operator",
             format!("{}, then {}", kills.operator_before, kills.operator_after),
         );
         for member in &self.members {
@@ -137,18 +136,18 @@ impl Report {
         }
         let leases_lost = self.ledger.seen().leases_lost;
         row(
-            "leases expired, results refused",
+            "leases expired, results rejected",
             format!("{}, {leases_lost}", self.held.abandonments),
         );
         row("totals of the results", show(&self.held.totals));
-        row("totals of the direct pass", show(&self.expected));
+        row("expected totals", show(&self.expected));
         text
     }
 }
 
 fn show(totals: &Totals) -> String {
     format!(
-        "{} packages, {} KiB installed, {} bytes to load, {} dependencies, digest {:016x}",
+        "{} packages, {} KiB installed, {} bytes to download, {} dependencies, digest {:016x}",
         totals.packages,
         totals.installed_kib,
         totals.download_bytes,

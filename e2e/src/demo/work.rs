@@ -1,4 +1,4 @@
-//! The demo's tasks, one for each package, and what the store holds of them in the end.
+//! The demo's tasks, one per package, and their stored results.
 
 use super::index::{self, Finding, Totals};
 use anyhow::{Context, Result, ensure};
@@ -71,12 +71,11 @@ impl Job for Packages {
     fn result(&self, task: &v1::Task) -> bytes::Bytes {
         let finding = index::read(&String::from_utf8_lossy(&task.payload));
         let json = serde_json::to_vec(&finding);
-        json.expect("a finding holds nothing that JSON cannot")
+        json.expect("a finding is serializable")
             .into()
     }
 }
 
-/// The tasks and results that the store itself holds in the end.
 #[derive(Debug, Default)]
 pub struct Held {
     /// Tasks with a result.

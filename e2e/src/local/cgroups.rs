@@ -1,5 +1,5 @@
 //! The cluster's part of the machine's cgroup trees, where every process of a node is found and killed. Both
-//! cgroup versions work. On version 1 every mounted hierarchy gets the same folders.
+//! cgroup versions work. On version 1 every mounted hierarchy gets the same directories.
 
 use super::layout::NAME;
 use anyhow::{Context, Result, bail};
@@ -16,8 +16,8 @@ pub fn path(name: &str) -> String {
     format!("/{NAME}/{name}")
 }
 
-/// Creates a node's folder in every hierarchy. In the one that tracks processes, each daemon gets a folder of
-/// its own. Returns the node's folder there.
+/// Creates a node's directory in every hierarchy. In the one that tracks processes, each daemon gets a directory of
+/// its own. Returns the node's directory there.
 pub fn create(name: &str, daemons: &[&str]) -> Result<PathBuf> {
     for hierarchy in hierarchies()? {
         let ours = hierarchy.join(NAME);
@@ -39,7 +39,7 @@ pub fn create(name: &str, daemons: &[&str]) -> Result<PathBuf> {
     Ok(tracking)
 }
 
-/// Returns the processes below a node's folder, pods included. Without a name it returns those of the whole
+/// Returns the processes below a node's directory, pods included. Without a name it returns those of the whole
 /// cluster.
 pub fn processes(name: Option<&str>) -> Result<Vec<i32>> {
     let mut found = Vec::new();
@@ -52,7 +52,7 @@ pub fn processes(name: Option<&str>) -> Result<Vec<i32>> {
     Ok(found)
 }
 
-/// Returns the processes of one pod. The kubelet names the pod's folder after its UID.
+/// Returns the processes of one pod. The kubelet names the pod's directory after its UID.
 pub fn pod_processes(uid: &str) -> Result<Vec<i32>> {
     let pod = format!("pod{uid}");
     let mut folders = below(&tracking()?.join(NAME))?;
@@ -60,7 +60,7 @@ pub fn pod_processes(uid: &str) -> Result<Vec<i32>> {
     Ok(members(folders))
 }
 
-/// Returns the processes of one container. containerd names the folder after the container's id, below that of
+/// Returns the processes of one container. containerd names the directory after the container's id, below that of
 /// the pod.
 fn container_processes(uid: &str, id: &str) -> Result<Vec<i32>> {
     let pod = format!("pod{uid}");
@@ -82,7 +82,7 @@ fn members(folders: Vec<PathBuf>) -> Vec<i32> {
         .collect()
 }
 
-/// Kills every process below a node's folder and waits until they are gone.
+/// Kills every process below a node's directory and waits until they are gone.
 pub async fn kill(name: Option<&str>) -> Result<()> {
     end(|| processes(name)).await
 }
@@ -90,7 +90,7 @@ pub async fn kill(name: Option<&str>) -> Result<()> {
 /// Kills every process of a pod, its sandbox included, and waits until they are gone.
 pub async fn kill_pod(uid: &str) -> Result<()> {
     if pod_processes(uid)?.is_empty() {
-        bail!("no process on this machine is of pod {uid}");
+        bail!("pod {uid} has no process on this machine");
     }
     end(|| pod_processes(uid)).await
 }
@@ -99,7 +99,7 @@ pub async fn kill_pod(uid: &str) -> Result<()> {
 pub async fn kill_container(uid: &str, id: &str) -> Result<()> {
     let list = || container_processes(uid, id);
     if list()?.is_empty() {
-        bail!("no process on this machine is of container {id} in pod {uid}");
+        bail!("container {id} of pod {uid} has no process on this machine");
     }
     end(list).await
 }
@@ -113,7 +113,7 @@ async fn end(list: impl Fn() -> Result<Vec<i32>>) -> Result<()> {
         }
         signal(&alive, Signal::KILL);
         if start.elapsed() > DYING_LIMIT {
-            bail!("processes {alive:?} do not end after SIGKILL");
+            bail!("processes {alive:?} survived SIGKILL");
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
@@ -126,7 +126,7 @@ pub fn signal(processes: &[i32], signal: Signal) {
     }
 }
 
-/// Removes a node's folders, which must hold no process. Without a name it removes those of the whole cluster.
+/// Removes a node's directories, which must hold no process. Without a name it removes those of the whole cluster.
 pub fn remove(name: Option<&str>) -> Result<()> {
     for hierarchy in hierarchies()? {
         let folder = name.map_or(hierarchy.join(NAME), |name| hierarchy.join(NAME).join(name));
@@ -143,7 +143,7 @@ pub fn remove(name: Option<&str>) -> Result<()> {
     Ok(())
 }
 
-/// Returns the folders of the cluster that exist.
+/// Returns the directories of the cluster that exist.
 pub fn leftovers() -> Result<Vec<PathBuf>> {
     Ok(hierarchies()?
         .into_iter()
@@ -182,7 +182,7 @@ fn tracking() -> Result<PathBuf> {
         .clone())
 }
 
-/// Returns a folder and all folders below it, parents first.
+/// Returns a directory and all directories below it, parents first.
 fn below(folder: &Path) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     let mut next = vec![folder.to_owned()];
@@ -201,7 +201,7 @@ fn below(folder: &Path) -> Result<Vec<PathBuf>> {
     Ok(found)
 }
 
-/// Copies the parent's cpuset to a new folder. Version 1 starts it empty, and no process may enter an empty
+/// Copies the parent's cpuset to a new directory. Version 1 starts it empty, and no process may enter an empty
 /// one.
 fn inherit_cpuset(folder: &Path) -> Result<()> {
     let parent = folder.parent().context("a cgroup folder has a parent")?;
@@ -216,7 +216,7 @@ fn inherit_cpuset(folder: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Passes the controllers on to the folders below, which version 2 requires at every level.
+/// Enables the controllers for child cgroups, which version 2 requires at every level.
 fn delegate(folder: &Path) -> Result<()> {
     for controller in fs::read_to_string(folder.join("cgroup.controllers"))?.split_whitespace() {
         // Some controllers cannot be delegated here (real-time threads), but the kubelet does not need them.

@@ -22,7 +22,7 @@ pub fn objects() -> String {
     format!("{}---\n{s3}", include_str!("config/cluster.yaml"))
 }
 
-/// Creates the folders, scripts and programs that all nodes share.
+/// Creates the directories, scripts and binaries that all nodes share.
 pub fn create(binaries: &Kubernetes) -> Result<()> {
     let scripts = state().join("config");
     fs::create_dir_all(&scripts)?;
@@ -44,7 +44,7 @@ pub fn create(binaries: &Kubernetes) -> Result<()> {
     let programs = state().join("bin");
     fs::create_dir_all(&programs)?;
     for component in COMPONENTS {
-        // A link to a link would lead nowhere from here.
+        // Resolve symlinks, which would dangle from the new location.
         let program = fs::canonicalize(binaries.components.join(component))?;
         place(&program, &programs.join(component))?;
     }
@@ -132,7 +132,7 @@ fn reserved() -> Result<(String, String)> {
     ))
 }
 
-/// Puts a program into the cluster's own folder, where changes of the cache do not affect it.
+/// Puts a binary into the cluster's own directory, where changes of the cache do not affect it.
 pub fn place(from: &Path, to: &Path) -> Result<()> {
     if fs::hard_link(from, to).is_err() {
         fs::copy(from, to).with_context(|| format!("copy {}", from.display()))?;

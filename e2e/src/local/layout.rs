@@ -1,5 +1,5 @@
-//! Names, paths and addresses of the local cluster. They are fixed, so that everything that a killed run left
-//! behind can be found without any record of it.
+//! Names, paths and addresses of the local cluster. They are fixed, so that the leftovers of a killed run can be found
+//! without any state.
 //!
 //! All addresses are in 198.18.0.0/15, which is reserved for tests of networks (RFC 2544), so they collide
 //! neither with a home network nor with a cloud's.
@@ -7,7 +7,7 @@
 use std::path::{Path, PathBuf};
 
 pub const STATE: &str = "/var/lib/taskstore-local";
-/// Holds a folder for each bucket of the S3 server. It is not in STATE, because a bucket can outlive the
+/// Holds a directory for each bucket of the S3 server. It is not in STATE, because a bucket can outlive the
 /// Kubernetes that wrote it.
 pub const BUCKETS: &str = "/var/lib/taskstore-local-buckets";
 /// Prefix of the network namespaces, and name of the cluster's part of every cgroup tree.
@@ -40,7 +40,7 @@ pub const S3_BUCKET: &str = "backups";
 /// The sandbox image of every pod. All local images carry the name of this registry, which does not exist.
 pub const PAUSE_IMAGE: &str = "taskstore.local/pause:1";
 
-/// A registry that stories start on this machine, for nodes to pull from.
+/// A registry that tests start on this machine, for nodes to pull from.
 pub const REGISTRY: &str = "198.18.0.1:5000";
 
 /// One worker node.
@@ -121,7 +121,7 @@ pub fn volumes() -> PathBuf {
     state().join("volumes")
 }
 
-/// Returns the folder of one node, or of the control plane.
+/// Returns the directory of one node, or of the control plane.
 pub fn home(name: &str) -> PathBuf {
     state().join("nodes").join(name)
 }

@@ -1,6 +1,6 @@
-//! A real Kubernetes on this machine: upstream's components, containerd, four workers, three of them in zones, and an
-//! S3 server beside it. Every machine of the cluster is a set of namespaces, so each can be killed or cut off, and
-//! `down` leaves nothing behind, except buckets that it is told to keep.
+//! A real Kubernetes cluster on this machine: upstream components, containerd, four workers (three in zones) and an S3
+//! server. Each node is a set of Linux namespaces, so it can be killed or partitioned. `down` leaves nothing behind,
+//! except buckets on request.
 
 mod certs;
 mod cgroups;
@@ -35,7 +35,7 @@ pub use s3::serve as serve_buckets;
 pub use teardown::{Buckets, leftovers};
 pub use token_keys::{add_token_key, drop_earlier_token_keys};
 
-/// The program of every pod's sandbox. It does nothing until it is killed.
+/// The binary of every pod's sandbox container.
 const PAUSE: &str = "catatonit";
 const API_LIMIT: Duration = Duration::from_secs(90);
 const READY_LIMIT: &str = "--timeout=120s";
@@ -43,14 +43,14 @@ const READY_LIMIT: &str = "--timeout=120s";
 const FILLED_BYTES: u64 = 1 << 20;
 const POLL: Duration = Duration::from_millis(100);
 
-/// Whether `up` made the cluster or found it.
+/// Whether `up` created the cluster or found it running.
 #[derive(Debug, PartialEq, Eq, Clone, Copy)]
 pub enum Found {
     Made,
     Running,
 }
 
-/// Brings the cluster up, whatever was there before: nothing, half of one, or a running one.
+/// Brings the cluster up from any state: absent, partial or running.
 pub async fn up() -> Result<Found> {
     host::require_root()?;
     let (binaries, ()) = tokio::try_join!(kubernetes::programs(), host::prepare())?;
@@ -69,7 +69,7 @@ pub async fn up() -> Result<Found> {
     }
     if !teardown::leftovers_beside_buckets()?.is_empty() {
         let down = teardown::down(Buckets::Stay);
-        step("Remove what an earlier cluster left", down).await?;
+        step("Clean up the previous cluster", down).await?;
     }
     fs::create_dir_all(layout::state())?;
     create(&binaries, &pause).await?;
@@ -83,15 +83,15 @@ pub async fn down(buckets: Buckets) -> Result<()> {
     teardown::down(buckets).await
 }
 
-/// Returns one line per machine, or an error if the cluster is not whole.
+/// Returns one line per machine, or an error if the cluster is incomplete.
 pub async fn status() -> Result<String> {
     if !layout::ready_mark().exists() {
         let left = teardown::leftovers_beside_buckets()?;
         if left.is_empty() {
-            bail!("there is no local cluster: `cargo cluster up` makes one");
+            bail!("there is no local cluster: `cargo cluster up` creates one");
         }
         bail!(
-            "the local cluster is not whole: `cargo cluster up` makes it anew, `cargo cluster down` removes {} things",
+            "the local cluster is incomplete: `cargo cluster up` recreates it, and `cargo cluster down` removes its {} leftovers",
             left.len()
         );
     }
@@ -111,10 +111,10 @@ pub async fn status() -> Result<String> {
     ];
     match kubectl(&nodes).await {
         Ok(table) => text.push_str(&table),
-        Err(error) => bail!("{text}\nthe API server does not answer: {error:#}"),
+        Err(error) => bail!("{text}\nthe API server is unreachable: {error:#}"),
     }
     if !whole {
-        bail!("{text}\nsome daemons do not run: `cargo cluster up` starts them");
+        bail!("{text}\nsome daemons are not running: `cargo cluster up` starts them");
     }
     Ok(text)
 }
@@ -124,7 +124,7 @@ pub async fn load(archive: &Path) -> Result<()> {
     images(&["import", &archive.to_string_lossy()]).await
 }
 
-/// Gives an image a second name, on every node that runs. A name without a registry means Docker's.
+/// Tags an image on every running node. A name without a registry resolves to Docker Hub.
 pub async fn name_image(reference: &str, name: &str) -> Result<()> {
     let whole = format!("docker.io/library/{name}");
     images(&["tag", "--force", reference, &whole]).await
@@ -150,12 +150,12 @@ pub async fn kill(node: &Worker) -> Result<()> {
     machines::kill(node.name).await
 }
 
-/// Sends SIGKILL to every process of a pod, so that none can end in order.
+/// Sends SIGKILL to every process of a pod.
 pub async fn kill_pod(uid: &str) -> Result<()> {
     cgroups::kill_pod(uid).await
 }
 
-/// Kills one container of a pod, as if its program had crashed.
+/// Kills one container of a pod, as if its binary had crashed.
 pub async fn kill_container(uid: &str, id: &str) -> Result<()> {
     cgroups::kill_container(uid, id).await
 }
@@ -177,7 +177,7 @@ pub fn may_grow_volumes() -> Result<bool> {
     Ok(u64::from_str_radix(held.trim(), 16)? & CAP_SYS_RESOURCE != 0)
 }
 
-/// Fills a volume of class `local-sized` to its last block; returns the file that takes the room.
+/// Fills a volume of class `local-sized` completely, and returns the filler file.
 pub fn fill(volume: &Path) -> Result<PathBuf> {
     use rustix::fs::{FallocateFlags, fallocate, statvfs};
     let path = volume.join("filler");
@@ -196,13 +196,13 @@ pub fn fill(volume: &Path) -> Result<PathBuf> {
     }
 }
 
-/// Drops every packet between these nodes, or pods on them, and all others, DNS and API server included. These nodes
-/// still reach each other.
+/// Partitions these nodes and their pods from everything else, including DNS and the API server. They still reach each
+/// other.
 pub async fn cut(island: &[&Worker]) -> Result<()> {
     network::cut(island).await
 }
 
-/// Ends `cut` of this node.
+/// Reconnects a partitioned node.
 pub async fn mend(node: &Worker) -> Result<()> {
     network::mend(node).await
 }
@@ -248,7 +248,7 @@ async fn create(binaries: &Kubernetes, pause: &Path) -> Result<()> {
     certs::create()?;
     config::create(binaries)?;
     share_volumes().await?;
-    step("Make the network", async {
+    step("Create the network", async {
         network::create().await?;
         for worker in &WORKERS {
             network::create_worker(worker).await?;
@@ -284,13 +284,13 @@ async fn revive(pause: &Path) -> Result<()> {
             mend(worker).await?;
             continue;
         }
-        say(&format!("{} is switched on again", worker.name));
+        say(&format!("restarting {}", worker.name));
         machines::kill(worker.name).await?;
         start(worker).await?;
     }
     api_server().await?;
     nodes(pause).await?;
-    // A drain that was killed half-way leaves its node cordoned for all later stories.
+    // An interrupted drain would leave its node cordoned for all later tests.
     let all: Vec<&str> = std::iter::once("uncordon")
         .chain(WORKERS.iter().map(|worker| worker.name))
         .collect();
@@ -351,7 +351,7 @@ async fn wait_for<T, F: Future<Output = Result<T>>>(
     }
 }
 
-/// Shares the folder of volumes, so that the mount of a sized volume shows in every node's own view of the machine.
+/// Shares the directory of volumes, so that the mount of a sized volume shows in every node's own view of the machine.
 async fn share_volumes() -> Result<()> {
     fs::create_dir_all(layout::volumes())?;
     let folder = layout::volumes();
@@ -362,15 +362,15 @@ async fn share_volumes() -> Result<()> {
     Ok(())
 }
 
-/// A cluster can be used again when it came up whole, from these programs, since the last boot,
-/// and its control plane's first process lives (it restarts the others).
+/// A cluster is reusable if it came up completely, from these binaries, since the last boot, and its control plane's
+/// init process is alive.
 fn usable(binaries: &Kubernetes) -> Result<bool> {
     let same = fs::read_to_string(layout::ready_mark())
         .is_ok_and(|text| mark(binaries).is_ok_and(|mark| mark == text));
     Ok(same && machines::missing(CONTROL_NAME, &["init"])?.is_empty())
 }
 
-/// Returns a text that identifies what the cluster was made from.
+/// Identifies the inputs that the cluster was built from.
 fn mark(binaries: &Kubernetes) -> Result<String> {
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id")?;
     let sources = blake3::hash(

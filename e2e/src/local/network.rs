@@ -1,5 +1,5 @@
-//! The network: one namespace per node, joined by a bridge in a namespace of its own. The machine itself gets a
-//! single device, and loses all addresses and routes of the cluster's range with it.
+//! The network: one namespace per node, joined by a bridge in its own namespace. The host gets a single device, and
+//! deleting it removes all of the cluster's addresses and routes.
 
 use super::layout::{
     ALL, CONTROL, CONTROL_NAME, FABRIC, HOST, HOST_DEVICE, NODE_NETWORK_BITS, S3, S3_NAME,
@@ -54,7 +54,7 @@ pub async fn create() -> Result<()> {
     Ok(())
 }
 
-/// Creates the S3 server's namespace. The server only answers requests, so it needs no route to services.
+/// Creates the S3 server's namespace. The server only accepts connections, so it needs no route to services.
 pub async fn create_s3() -> Result<()> {
     attach(S3_NAME, S3).await?;
     route_to_pods(S3_NAME, |_| true).await
@@ -90,8 +90,7 @@ pub async fn remove_namespace(name: &str) -> Result<()> {
     Ok(())
 }
 
-/// Drops every packet between these nodes and all others, in both directions, until `mend`. These nodes still
-/// reach each other.
+/// Drops all packets between these nodes and the rest, in both directions, until `heal`.
 pub async fn cut(island: &[&Worker]) -> Result<()> {
     let places = island.iter().flat_map(|node| [node.address, node.pods]);
     let island_addresses = places.collect::<Vec<_>>().join(", ");

@@ -1,4 +1,4 @@
-//! Processes that are stopped in the middle of their work. They still receive everything but answer nothing.
+//! Freezes processes with SIGSTOP. Their sockets stay open, but they do not respond.
 
 use super::cgroups::{pod_processes, processes, signal};
 use super::layout::{CONTROL_NAME, Worker};

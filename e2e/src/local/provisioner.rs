@@ -1,6 +1,5 @@
-//! Creates the local cluster's volumes: a folder for each claim on the node that the scheduler chose, or, for classes
-//! with `sized: "true"`, a file system of exactly the requested size. All nodes share the machine's disk, so one process
-//! serves them.
+//! The local cluster's volume provisioner. A PVC gets a directory on the scheduled node or, for classes with `sized:
+//! "true"`, a file system of exactly the requested size. All nodes share one disk, so one process serves them.
 
 use crate::process::{output, program, run};
 use crate::{cluster, progress::say};
@@ -27,13 +26,12 @@ const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 const PROVISIONED_BY: &str = "pv.kubernetes.io/provisioned-by";
 const TRY_AGAIN: Duration = Duration::from_millis(500);
 
-/// Serves a cluster.
 #[derive(clap::Args, Debug)]
 pub struct Provisioner {
-    /// How to reach the API server.
+    /// Kubeconfig of the cluster
     #[arg(long)]
     kubeconfig: PathBuf,
-    /// The folder that holds one folder per node and volume.
+    /// Root directory of all volumes
     #[arg(long)]
     volumes: PathBuf,
 }
@@ -41,7 +39,7 @@ pub struct Provisioner {
 struct Volumes {
     client: Client,
     root: PathBuf,
-    /// A claim and its volume are never handled at the same time.
+    /// Serializes work on PVCs and volumes.
     turn: Mutex<()>,
 }
 
@@ -91,7 +89,7 @@ fn settled(done: Result<()>) -> Action {
 }
 
 impl Volumes {
-    /// Creates the volume of a claim whose pod has been scheduled, and grows that of a bound claim.
+    /// Provisions a PVC whose pod is scheduled, or expands a bound one.
     async fn claim(&self, claim: &PersistentVolumeClaim) -> Result<()> {
         let spec = claim.spec.clone().unwrap_or_default();
         let Some(class) = &spec.storage_class_name else {
@@ -228,8 +226,7 @@ fn path_of(volume: &PersistentVolume) -> Option<PathBuf> {
     Some(PathBuf::from(&local.path))
 }
 
-/// Creates a volume's folder, with a file system of its own if a size is given. A provisioner that was killed half-way
-/// finds its own work and completes it.
+/// Creates a volume's directory, with its own file system if a size is given. Idempotent after a crash.
 async fn create(path: &Path, sized: Option<u64>) -> Result<()> {
     fs::create_dir_all(path)?;
     let (Some(bytes), false) = (sized, is_mounted(path).await) else {

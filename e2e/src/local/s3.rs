@@ -1,4 +1,4 @@
-//! The S3 server: a machine of its own beside the Kubernetes, built and started when a bucket is first needed.
+//! The S3 server: a separate machine next to the cluster, built and started on first use.
 
 use super::layout::{S3, S3_NAME, S3_PORT, buckets, state};
 use super::{config, machines, network, wait_for};
@@ -30,7 +30,7 @@ async fn start(program: &Path) -> Result<()> {
     if !machines::missing(S3_NAME, &["init"])?.is_empty() {
         fs::create_dir_all(buckets())?;
         if was_started() {
-            say("the S3 server is switched on again");
+            say("restarting the S3 server");
             machines::kill(S3_NAME).await?;
             network::create_s3().await?;
         } else {
@@ -45,7 +45,7 @@ async fn start(program: &Path) -> Result<()> {
     answers.await.map(drop)
 }
 
-/// Whether this Kubernetes has had its S3 server yet.
+/// Whether the S3 server was ever started for this cluster.
 pub(super) fn was_started() -> bool {
     state().join(PROGRAM).exists()
 }

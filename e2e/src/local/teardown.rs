@@ -13,14 +13,14 @@ use std::time::{Duration, Instant};
 const ORPHANS_LIMIT: Duration = Duration::from_secs(20);
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
 
-/// What happens to the S3 server's buckets when the Kubernetes that wrote them goes.
+/// What happens to the S3 buckets when the cluster is deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Buckets {
     Go,
     Stay,
 }
 
-/// Removes the cluster, or says what it could not remove.
+/// Removes the cluster. An error lists what is left.
 pub async fn down(buckets: Buckets) -> Result<()> {
     let start = Instant::now();
     loop {
@@ -32,7 +32,7 @@ pub async fn down(buckets: Buckets) -> Result<()> {
         match outcome {
             Ok(()) if left.is_empty() => return Ok(()),
             _ if start.elapsed() < ORPHANS_LIMIT => tokio::time::sleep(LOOK_AGAIN).await,
-            Ok(()) => bail!("these are left of the local cluster:\n{}", left.join("\n")),
+            Ok(()) => bail!("could not remove these parts of the local cluster:\n{}", left.join("\n")),
             Err(error) => return Err(error),
         }
     }
@@ -43,8 +43,7 @@ async fn remove(what: Buckets) -> Result<()> {
     for namespace in namespaces()? {
         run(&format!("ip netns delete {namespace}")).await?;
     }
-    // Normally the device went with the namespace at its other end. This is for a run that was killed in
-    // between.
+    // The device normally disappears with its peer's namespace, unless a run was killed in between.
     if host_device() {
         let _ = run(&format!("ip link delete {HOST_DEVICE}")).await;
     }
@@ -75,7 +74,7 @@ async fn remove(what: Buckets) -> Result<()> {
 pub fn leftovers() -> Result<Vec<String>> {
     let mut left = leftovers_beside_buckets()?;
     if buckets().exists() {
-        left.push(format!("folder {BUCKETS}"));
+        left.push(format!("directory {BUCKETS}"));
     }
     Ok(left)
 }
@@ -106,17 +105,17 @@ pub fn leftovers_beside_buckets() -> Result<Vec<String>> {
         left.push(format!("network device {HOST_DEVICE}"));
     }
     if state().exists() {
-        left.push(format!("folder {STATE}"));
+        left.push(format!("directory {STATE}"));
     }
     Ok(left)
 }
 
-/// Removes the folder of the network namespaces if it is empty. iproute2 mounts it over itself with the first
+/// Removes the directory of the network namespaces if it is empty. iproute2 mounts it over itself with the first
 /// namespace.
 async fn forget_namespace_folder() {
     let empty = fs::read_dir("/run/netns").is_ok_and(|mut entries| entries.next().is_none());
     if empty && run("umount /run/netns").await.is_ok() {
-        // An error does not matter, because an empty folder does no harm.
+        // An error does not matter, because an empty directory does no harm.
         let _ = fs::remove_dir("/run/netns");
     }
 }
@@ -135,7 +134,7 @@ fn namespaces() -> Result<Vec<String>> {
     Ok(found)
 }
 
-/// Returns the mount points below the state folder, in the order in which they were mounted.
+/// Returns the mount points below the state directory, in the order in which they were mounted.
 fn mounts() -> Result<Vec<String>> {
     let text = fs::read_to_string("/proc/self/mounts")?;
     let points = text.lines().filter_map(|line| line.split(' ').nth(1));

@@ -1,5 +1,4 @@
-//! Replaces the key with which the API server signs the tokens of ServiceAccounts, in the two steps that an administrator
-//! takes.
+//! Rotates the API server's signing key for ServiceAccount tokens, in the two steps that an administrator takes.
 
 use super::layout::{CONTROL_NAME, pki};
 use super::{api_server, cgroups};
@@ -21,7 +20,7 @@ pub async fn add_token_key() -> Result<()> {
     restart().await
 }
 
-/// Ends all tokens but those of the newest key. Pods that ask the API server must be replaced.
+/// Invalidates all tokens except those of the newest key. Pods that call the API server must be recreated.
 pub async fn drop_earlier_token_keys() -> Result<()> {
     let all = fs::read_to_string(pki().join(VERIFY))?;
     let (newest, _) = all.split_once(END).context("a public key has an end")?;

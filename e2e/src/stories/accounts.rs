@@ -1,5 +1,5 @@
-//! Pods show the tokens that Kubernetes gives their ServiceAccounts, and do what the rules of the store let them do.
-//! The rules change while all members run on.
+//! Pods authenticate with ServiceAccount tokens and get exactly what the access rules allow. Rule changes restart no
+//! member.
 
 use super::Story;
 use super::made::small;
@@ -37,7 +37,7 @@ pub async fn do_what_the_rules_say(story: Story) -> Result<()> {
     store.healed(3, READY_LIMIT).await?;
     let counts =
         |cluster: &TaskStoreCluster| says(cluster, ConditionType::AccessReady, Reason::RulesCount);
-    store.until("the rules count", READY_LIMIT, counts).await?;
+    store.until("the rules are in effect", READY_LIMIT, counts).await?;
 
     let (phase, said) = creates(&store, "web").await?;
     ensure!(phase == "Succeeded", "web may create, and got: {said}");
@@ -71,7 +71,7 @@ pub async fn do_what_the_rules_say(story: Story) -> Result<()> {
     let mailer = client("mailer", &own).await?;
     let tasks = mailer.claim(claim(0)).await?.tasks;
     ensure!(tasks.len() == 1, "{} tasks instead of one", tasks.len());
-    // Each namespace has an account of this name, and the rules speak of the store's own.
+    // Every namespace has a `default` account, and the rules mean the one in the cluster's namespace.
     client("default", &own).await?.claim(claim(0)).await?;
     let elsewhere = Story {
         namespace: "kube-public".to_owned(),
@@ -101,7 +101,7 @@ pub async fn do_what_the_rules_say(story: Story) -> Result<()> {
         }
     };
     let opened = timeout(READY_LIMIT, opened).await;
-    opened.context("the store does not open again")?;
+    opened.context("authorization was not disabled")?;
     let after = containers(&store).await?;
     ensure!(after == before, "{before:?} became {after:?}");
     Ok(())
@@ -161,7 +161,7 @@ async fn creates(store: &Store, account: &str) -> Result<(String, String)> {
         await_condition(pods.clone(), account, has_ended),
     )
     .await;
-    let ended = ended.with_context(|| format!("the pod {account} does not end"))??;
+    let ended = ended.with_context(|| format!("the pod {account} did not terminate"))??;
     let said = pods.logs(account, &Default::default()).await?;
     Ok((phase(ended.as_ref()).unwrap_or_default(), said))
 }
@@ -182,7 +182,7 @@ pub async fn token_file(
 
 pub async fn refused(client: &TaskStoreClient, reason: &str) -> Result<()> {
     let answer = client.claim(claim(0)).await;
-    let refusal = answer.err().context("a claim was not refused")?;
+    let refusal = answer.err().context("a claim was not rejected")?;
     ensure!(refusal.reason() == reason, "{refusal} instead of {reason}");
     Ok(())
 }

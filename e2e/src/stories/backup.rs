@@ -1,5 +1,5 @@
-//! Backups to a real S3 server under load: credentials that may not write, a backup by hand whose member dies
-//! half-way, the schedule, the log behind the backups, and the deletion of old ones.
+//! Backups to a real S3 server under load: invalid credentials, an on-demand backup whose member dies midway, the
+//! schedule, log shipping and retention.
 
 use super::Story;
 use super::made::loaded;
@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 use taskstore_api::v1;
 use tokio::time::timeout;
 
-/// Events are written in the background, so the story has to ask again.
+/// Events are written in the background, so the test has to ask again.
 const ASK_AGAIN: Duration = Duration::from_millis(250);
 
 pub async fn backed_up(story: Story) -> Result<()> {
@@ -123,7 +123,7 @@ async fn create(store: &Store, name: &str) -> Result<()> {
     Ok(())
 }
 
-/// Waits until a backup's status is as wanted. If that takes too long, the error shows the status.
+/// Waits until a backup's status matches. On timeout, the error includes the status.
 async fn until(
     store: &Store,
     name: &str,
@@ -162,7 +162,7 @@ pub async fn by_hand(store: &Store, name: &str) -> Result<(f64, TaskStoreBackupS
     let lineage = status.lineage.as_ref().context("it is somewhere")?;
     ensure!(
         (&lineage.cluster_id, lineage.incarnation) == (&identity.cluster_id, identity.incarnation),
-        "the backup is in the folder of another store"
+        "the backup is in the directory of another store"
     );
     ensure!(
         status.bytes > Some(0) && status.tasks > Some(0),
@@ -171,8 +171,7 @@ pub async fn by_hand(store: &Store, name: &str) -> Result<(f64, TaskStoreBackupS
     Ok((seconds, status))
 }
 
-/// Deletes the object of a backup and creates it again, as GitOps tools do. The new object must show the backup that is
-/// in the bucket.
+/// Deletes and recreates a TaskStoreBackup, as GitOps tools do. The new object must adopt the existing backup.
 async fn applied_again(store: &Store, name: &str, made: &TaskStoreBackupStatus) -> Result<()> {
     let parameters = DeleteParams::default();
     backups(store).delete(name, &parameters).await?;
@@ -203,8 +202,7 @@ async fn is_told(store: &Store, reason: &str, backup: &str) -> Result<()> {
     told.with_context(|| format!("no Event with the reason {reason} names {backup}"))?
 }
 
-/// Makes a backup so slow that the member that writes it can be killed half-way. Another member must complete
-/// it.
+/// Throttles a backup and kills its member midway. Another member must complete it.
 async fn member_dies(store: &Store) -> Result<()> {
     create_large(store).await?;
     store
@@ -213,7 +211,7 @@ async fn member_dies(store: &Store) -> Result<()> {
     create(store, "in-trouble").await?;
     let status = until(store, "in-trouble", |status| status.member.is_some()).await?;
     let member = status.member.context("a member writes it")?;
-    // A backup that is under way keeps its rate.
+    // A running backup keeps its bandwidth limit.
     store
         .patch(r#"{"backup": {"bytesPerSecondMax": null}}"#)
         .await?;
@@ -245,8 +243,8 @@ async fn create_large(store: &Store) -> Result<()> {
     Ok(())
 }
 
-/// Makes a backup every minute and keeps two, and also the one that a drill has restored. The log must go on
-/// behind them.
+/// Schedules a backup every minute with a retention of two. The backup that a restore test verified must be kept too,
+/// and log shipping must continue.
 async fn schedule_and_retention(store: &Store, folder: &std::path::Path) -> Result<()> {
     let drilled = |cluster: &TaskStoreCluster| {
         let backup = cluster.status.as_ref()?.backup.as_ref()?;
@@ -255,7 +253,7 @@ async fn schedule_and_retention(store: &Store, folder: &std::path::Path) -> Resu
     };
     let is_drilled = |cluster: &TaskStoreCluster| drilled(cluster).is_some();
     let cluster = store
-        .until("a drill has restored a backup", READY_LIMIT, is_drilled)
+        .until("a restore test has passed", READY_LIMIT, is_drilled)
         .await?;
     let proven = drilled(&cluster).context("it was just there")?;
     let old = match proven.as_str() {
@@ -279,18 +277,18 @@ async fn schedule_and_retention(store: &Store, folder: &std::path::Path) -> Resu
     let gone = |found: Option<&TaskStoreBackup>| found.is_none();
     timeout(READY_LIMIT, await_condition(backups(store), old, gone))
         .await
-        .with_context(|| format!("{old} is kept for ever"))??;
+        .with_context(|| format!("{old} was never deleted"))??;
     ensure!(
         !folder_of(old).exists(),
         "{old} is in the bucket, and its object is gone"
     );
     ensure!(
         folder_of(&proven).join("manifest.json").exists(),
-        "{proven}, which the last drill restored, is gone"
+        "{proven}, which the last restore test used, is gone"
     );
     let cluster = store
         .until(
-            "the log is shipped beyond what it was",
+            "the restore window advances",
             READY_LIMIT,
             |cluster| {
                 let status = cluster

@@ -1,5 +1,5 @@
-//! Backups to a folder on a volume that all members mount. The first backup is made at once, without an order,
-//! and a drill restores it. Another store is then restored from it by name, while the first store runs on.
+//! Backups to a volume that all members mount. The first backup starts by itself and passes a restore test. A second
+//! cluster is then restored from it while the first keeps running.
 
 use super::Story;
 use super::made::loaded;
@@ -44,7 +44,7 @@ async fn copied(story: &Story, folder: &Path) -> Result<()> {
     );
     let status = store.get().await?.status.and_then(|status| status.backup);
     let proven = status.and_then(|status| status.last_verified_backup);
-    let proven = proven.context("a drill has restored one")?;
+    let proven = proven.context("no backup was verified")?;
 
     let order = format!(
         "apiVersion: taskstore.dev/v1alpha1

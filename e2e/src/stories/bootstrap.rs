@@ -1,4 +1,4 @@
-//! Kills the acting operator at several moments of a bootstrap. The next operator must finish it.
+//! Kills the active operator at several points of a bootstrap. The next operator must finish it.
 
 use super::Story;
 use super::load::Load;

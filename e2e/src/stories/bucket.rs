@@ -1,6 +1,5 @@
-//! Checks that the S3 server has what backups need. The member's own client, in a pod, may write, read, create
-//! once, list and delete there, with the bucket in the path or in the host name, and with nothing but a Secret that
-//! has the variables of other tools. With a wrong key or for another region it is refused.
+//! Runs `taskstore backup check` in a pod against the S3 server: path-style, virtual-hosted, and configured only by a
+//! Secret with standard variables. A wrong key or region must be rejected.
 
 use super::Story;
 use crate::store::READY_LIMIT;

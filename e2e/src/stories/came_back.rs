@@ -1,5 +1,5 @@
-//! The volumes of a deleted store come back under new claims, as from snapshots or kept PersistentVolumes.
-//! The user names the claims, and the next store has all tasks.
+//! A deleted cluster's volumes return under new PVCs, as from snapshots or retained PersistentVolumes. A new cluster
+//! with `recovery.fromClaims` must have all tasks.
 
 use super::Story;
 use super::load::Load;
@@ -50,7 +50,7 @@ pub async fn under_new_claims(story: Story) -> Result<()> {
     for claim in &claims {
         unused += u32::from(store.is_retired(claim).await?);
     }
-    ensure!(unused == 2, "{unused} of the named claims are set aside");
+    ensure!(unused == 2, "{unused} of the listed PVCs are retired");
     let load = Load::start(&store, "later").await?;
     load.goes_on(100).await?;
     load.finish().await.map(drop)
@@ -70,7 +70,7 @@ pub async fn reclaim(
     Ok(())
 }
 
-/// Reserves a released volume for a claim, or one of another story could get it.
+/// Reserves a released volume for a PVC, so that another test cannot bind it.
 pub async fn reserve(
     story: &Story,
     volumes: &Api<PersistentVolume>,
@@ -88,8 +88,7 @@ pub async fn reserve(
     Ok(())
 }
 
-/// Binds a released volume to a new claim. The volume gets its former reclaim policy, so that it goes with the story's
-/// namespace.
+/// Binds a released volume to a new PVC, and restores its reclaim policy so that it is deleted with the namespace.
 async fn bind_again(
     story: &Story,
     store: &Store,

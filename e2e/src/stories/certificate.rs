@@ -1,5 +1,5 @@
-//! The client port takes the user's certificate in place of its own, then a renewed one without a restart, and
-//! then asks clients for their certificates. All of this happens under load.
+//! Under load, the client port switches to a custom certificate, reloads a renewed one without a restart, and then
+//! requires client certificates.
 
 use super::Story;
 use super::load::Load;
@@ -15,7 +15,7 @@ use taskstore_api::{Identity, Pem, v1};
 
 const SECRET: &str = "web";
 const CLIENTS: &str = "apps";
-/// Pause between tries, and the deadline of each. A certificate that is not trusted is refused at once.
+/// Retry interval, and the deadline of each attempt. An untrusted certificate fails immediately.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 
 /// A self-signed certificate. A client that trusts it trusts no other.
@@ -76,7 +76,7 @@ async fn refuses_strangers(store: &Store) -> Result<()> {
     stranger.identity = None;
     let client = stranger.client().await?.with_deadline(ASK_AGAIN);
     let asked = client.queue_stats(stats()).await;
-    let said = asked.err().context("a stranger was served")?.to_string();
+    let said = asked.err().context("a client without a certificate was served")?.to_string();
     // Whether the client sees the member's TLS alert or the closed connection first is a matter of chance.
     let is_refused = said.contains("connection error") || said.contains("connection closed");
     ensure!(is_refused, "{said}");
@@ -103,7 +103,7 @@ async fn apply(story: &Story, name: &str, certificate: &Certificate) -> Result<(
     story.apply(&secret.to_string()).await.map(drop)
 }
 
-/// Waits until every member shows this certificate on new connections.
+/// Waits until every member presents this certificate on new connections.
 async fn shown_by_all(store: &Store, certificate: &Certificate) -> Result<()> {
     let all = async {
         while !is_shown_by_all(store, certificate).await {
@@ -111,7 +111,7 @@ async fn shown_by_all(store: &Store, certificate: &Certificate) -> Result<()> {
         }
     };
     let shown = tokio::time::timeout(READY_LIMIT, all).await;
-    shown.context("some member never shows the certificate")
+    shown.context("a member never presented the certificate")
 }
 
 async fn is_shown_by_all(store: &Store, certificate: &Certificate) -> bool {

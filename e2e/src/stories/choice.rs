@@ -1,12 +1,11 @@
-//! Which stories `cargo verify` plays: those that show the product's promises, and some of the others in turn.
+//! Chooses the e2e tests for `cargo verify`: the core tests, and a rotating sample of the others.
 
 use crate::cache;
 use anyhow::{Context, Result};
 use std::fs;
 use std::path::PathBuf;
 
-/// The stories that show the product's promises: create, scale out and in, leader killed, node lost, rolling change,
-/// backup and restore, majority lost, certificates, sidecar, delete and apply again.
+/// Tests of the product's main guarantees, which always run.
 const PROMISES: [&str; 10] = [
     "create",
     "all-sizes",
@@ -19,19 +18,18 @@ const PROMISES: [&str; 10] = [
     "sidecar-app-crashes-and-changes",
     "delete-and-create",
 ];
-/// How many further stories are played that share the cluster (`SHARED`), and that need it for themselves (`ALONE`).
+/// Sample sizes for tests that share the cluster, and for those that need it exclusively.
 const SHARED: usize = 5;
 const ALONE: usize = 3;
 
-/// A story as the choice sees it.
 #[derive(Clone, Copy, Debug)]
 pub struct Candidate {
     pub name: &'static str,
     pub is_alone: bool,
 }
 
-/// Returns the names of the stories to play: the promises, and some others. Stories that were never played on this
-/// machine are chosen first, in an order that the seed decides, then those that were played longest ago.
+/// Returns the core tests and a sample. Tests that never ran on this machine come first, in seeded order, then the
+/// least recently run.
 pub fn choose(candidates: &[Candidate], played: &[String], seed: &str) -> Vec<&'static str> {
     let turn = |name: &str| {
         let last = played.iter().position(|one| one == name);
@@ -53,13 +51,12 @@ pub fn choose(candidates: &[Candidate], played: &[String], seed: &str) -> Vec<&'
         .collect()
 }
 
-/// Returns the stories that were played on this machine, the one played longest ago first.
+/// Returns the tests that ran on this machine, least recent first.
 pub fn played() -> Result<Vec<String>> {
     let text = fs::read_to_string(list()?).unwrap_or_default();
     Ok(text.lines().map(str::to_owned).collect())
 }
 
-/// Notes that a story was played now.
 pub fn note(name: &str) -> Result<()> {
     let mut played = played()?;
     played.retain(|one| one != name);
@@ -67,7 +64,7 @@ pub fn note(name: &str) -> Result<()> {
     let list = list()?;
     let folder = list.parent().context("the list is in a folder")?;
     fs::create_dir_all(folder)?;
-    fs::write(&list, played.join("\n") + "\n").context("note which story was played")
+    fs::write(&list, played.join("\n") + "\n").context("record the test run")
 }
 
 fn list() -> Result<PathBuf> {

@@ -1,4 +1,4 @@
-//! Creates a cluster, and checks that the API server refuses objects that break a rule.
+//! Creates a cluster, and checks the API server's validation of the CRDs.
 
 use super::Story;
 use super::load::Load;
@@ -25,8 +25,7 @@ pub async fn create(story: Story) -> Result<()> {
     load.finish().await.map(drop)
 }
 
-/// Checks that the API server enforces every rule, in the words of the table of cases, and accepts the
-/// examples.
+/// Runs the validation cases against the API server, and checks that it accepts the examples.
 pub async fn rules(story: Story) -> Result<()> {
     let examples = workspace().join("crds/examples");
     let examples = examples.to_string_lossy();

@@ -1,5 +1,5 @@
-//! Two of three members, the leader among them, are cut off. They go on serving the clients on their side,
-//! while the user gives them up. They must never serve a client that has heard of the later incarnation.
+//! Two of three members, including the leader, are partitioned and keep serving their side while the user recovers from
+//! the third. They must never serve a client that has seen the new incarnation.
 
 use super::Story;
 use super::recover::{
@@ -15,7 +15,7 @@ use crds::status::MemberStatus;
 use std::time::Duration;
 use taskstore_api::{CallError, Endpoints, TaskStoreClient, v1};
 
-/// A client tries a refused call again on other members until this deadline.
+/// A client retries a rejected call on other members until this deadline.
 const REFUSED_FOR: Duration = Duration::from_secs(3);
 
 pub async fn majority(story: Story) -> Result<()> {
@@ -29,8 +29,8 @@ pub async fn majority(story: Story) -> Result<()> {
     check_history(&before.store, &before.lost).await
 }
 
-/// Cuts the majority off and reconnects it before the user gives it up. An acknowledgement of that offer comes
-/// too late and must do nothing, also at the next cut. Returns its nonce.
+/// Partitions the quorum and heals it before the user confirms. A late confirmation must have no effect, even in the
+/// next partition. Returns the stale nonce.
 async fn returned(before: &Before, island: &Island) -> Result<String> {
     local::cut(&island.nodes).await?;
     let offer = offered(&before.store).await;
@@ -42,7 +42,7 @@ async fn returned(before: &Before, island: &Island) -> Result<String> {
     };
     before
         .store
-        .until("the offer is void", READY_LIMIT, is_void)
+        .until("the offer expires", READY_LIMIT, is_void)
         .await?;
     create(&before.client, "returned").await?;
     let late = format!(r#"{{"recovery": {{"acknowledge": "{nonce}"}}}}"#);
@@ -75,7 +75,7 @@ async fn given_up(before: &Before, island: &Island, void: &str) -> Result<()> {
     island.is_outlived(client).await
 }
 
-/// The members that are cut off, as a client on their side sees them.
+/// The partitioned members, as a client on their side sees them.
 pub struct Island {
     pub nodes: Vec<&'static Node>,
     endpoints: Endpoints,
@@ -104,19 +104,19 @@ impl Island {
         Ok(())
     }
 
-    /// Checks that the members serve. They have a majority and do not know that they were given up.
+    /// Checks that the members still serve: they have a quorum and do not know about the recovery.
     pub async fn serves(&self) -> Result<v1::ClaimedTask> {
         let held = self.hold(0, READY_LIMIT).await;
-        held.context("it has a majority")
+        held.context("the partitioned quorum should serve")
     }
 
-    /// Checks that the tokens of these members are lower than the store's, and that they refuse a client that
-    /// has heard of the store's new incarnation.
+    /// Checks that these members issue lower lease tokens than the recovered cluster, and reject a client that has seen
+    /// its incarnation.
     pub async fn is_outlived(&self, client: &TaskStoreClient) -> Result<()> {
         let (ours, theirs) = (hold(client).await?, self.serves().await?);
         ensure!(
             ours.lease_token > theirs.lease_token,
-            "token {} of the cut-off members is not below {}",
+            "token {} of the partitioned members is not below {}",
             theirs.lease_token,
             ours.lease_token
         );
@@ -127,29 +127,28 @@ impl Island {
         };
         let mut held = self.hold(client.incarnation(), REFUSED_FOR).await;
         if held.is_err() && !is_refused(&held) {
-            // The deadline may have cut off the last try, and the reason of the refusal with it.
+            // The deadline may have interrupted the last attempt, and hidden the rejection reason.
             held = self.hold(client.incarnation(), REFUSED_FOR).await;
         }
         ensure!(
             is_refused(&held),
-            "a client that has heard of incarnation {} was not refused: {held:?}",
+            "a client that has seen incarnation {} was not rejected: {held:?}",
             client.incarnation()
         );
         Ok(())
     }
 
-    /// Checks that the members serve nobody, because they have no majority.
+    /// Checks that the members serve nobody, because they have no quorum.
     pub async fn serves_nobody(&self) -> Result<()> {
         let held = self.hold(0, REFUSED_FOR).await;
         ensure!(
             held.is_err(),
-            "the cut-off members serve without a majority: {held:?}"
+            "the partitioned members serve without a quorum: {held:?}"
         );
         Ok(())
     }
 
-    /// Creates and claims a task on this side of the cut. The client has heard of this incarnation, or of none
-    /// if it is 0.
+    /// Creates and claims a task inside the partition, with a client that has seen `incarnation` (0 for none).
     async fn hold(&self, incarnation: u16, deadline: Duration) -> Result<v1::ClaimedTask> {
         let endpoints = self.endpoints.clone();
         local::on_node(self.nodes[0], move || async move {

@@ -1,5 +1,4 @@
-//! One member's disk fills up. The store accepts no more tasks, finishes those that it has, and goes on when
-//! there is space again.
+//! One member's disk fills up. The store rejects new tasks, completes existing ones, and resumes when there is space.
 
 use super::Story;
 use super::load::Load;
@@ -18,7 +17,7 @@ use taskstore_api::{CallError, TaskStoreClient, v1};
 const NAMESPACE: &str = "disk";
 const QUEUE: &str = "tasks";
 const TASKS: u32 = 20;
-/// A lease outlasts the story, so that none expires.
+/// A lease outlasts the test, so that none expires.
 const LEASE_MS: u64 = 600_000;
 const REASON: &str = "DISK_HIGH_WATER";
 const ASK_AGAIN: Duration = Duration::from_millis(200);
@@ -63,7 +62,7 @@ pub async fn full_on_one_member(story: Story) -> Result<()> {
         }
     })
     .await;
-    refused.context("creates are never refused")?;
+    refused.context("creates were never rejected")?;
     let seconds = start.elapsed().as_secs_f64();
     story.figures.add("full_disk_noticed_seconds", seconds);
     for claimed in claimed {
@@ -95,7 +94,7 @@ pub async fn full_on_one_member(story: Story) -> Result<()> {
         }
     })
     .await;
-    taken.context("creates are refused for ever")?;
+    taken.context("creates are still rejected")?;
     let seconds = start.elapsed().as_secs_f64();
     story.figures.add("free_disk_noticed_seconds", seconds);
     let request = v1::QueueStatsRequest {
@@ -146,7 +145,7 @@ async fn follower(store: &Store) -> Result<MemberStatus> {
     member.context("three members have a follower")
 }
 
-/// Returns the folder of a member's volume on this machine.
+/// Returns the directory of a member's volume on this machine.
 pub async fn volume(store: &Store, member: &MemberStatus) -> Result<PathBuf> {
     let uid = member.pvc_uid.clone().context("a member has a volume")?;
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(store.kube.clone(), &store.namespace);

@@ -1,5 +1,5 @@
-//! Runs the commands of the manual on a Kubernetes with the operator. Each page has a namespace of its own, with a store
-//! `demo` unless the page makes one.
+//! Runs the manual's examples against a cluster with the operator. Each page gets its own namespace, with a cluster
+//! `demo` unless the page creates one.
 
 use super::Story;
 use super::made::small;
@@ -15,8 +15,7 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
 const STORE: &str = "demo";
-/// The time limit of a page, which also ends its background jobs. The story's own limit comes later and would end only
-/// bash.
+/// Timeout of a page and its background jobs. The test's own timeout is longer, and would kill only bash.
 const SECONDS_MAX: &str = "480";
 const PROGRAMS: &[(&str, &str)] = &[("curl", "curl"), ("jq", "jq"), ("openssl", "openssl")];
 /// The bucket that the page about backups names.
@@ -121,7 +120,7 @@ fn on_this_machine(story: &Story, commands: &str, port: u16) -> Result<String> {
     Ok(rewritten(commands, &words))
 }
 
-/// Writes the kubeconfig of the cluster with the story's namespace as the default.
+/// Writes the kubeconfig of the cluster with the test's namespace as the default.
 async fn write_kubeconfig(story: &Story, file: &Path) -> Result<()> {
     let whole = ["config", "view", "--raw", "--flatten"];
     fs::write(file, story.cluster.kubectl(&whole).await?)?;
@@ -131,7 +130,7 @@ async fn write_kubeconfig(story: &Story, file: &Path) -> Result<()> {
     story.cluster.kubectl(&set).await.map(drop)
 }
 
-/// Returns a PATH on which our own programs and the kubectl of the cluster come first.
+/// Returns a PATH on which our own binaries and the kubectl of the cluster come first.
 async fn path(story: &Story) -> Result<OsString> {
     let kubectl = story.cluster.kubectl_command(&[]);
     let kubectl = PathBuf::from(kubectl.as_std().get_program());

@@ -1,5 +1,4 @@
-//! Nodes are drained and uncordoned under load: each in turn, also while members change, and a node that has
-//! two voters.
+//! Node drains under load: each node in turn, during membership changes and rollouts, and on a node with two voters.
 
 use super::Story;
 use super::history::History;
@@ -17,7 +16,7 @@ use kube::api::{Api, EvictParams, ListParams};
 use std::time::Instant;
 
 const TOO_MANY_REQUESTS: u16 = 429;
-/// With this many nodes, five members need one node twice.
+/// With this many nodes, two of five members share one.
 const NODES: usize = 4;
 
 pub async fn all_nodes(story: Story) -> Result<()> {
@@ -38,7 +37,7 @@ pub async fn all_nodes(story: Story) -> Result<()> {
     load.finish().await.map(drop)
 }
 
-/// Checks that the leader hands over as soon as its node is cordoned, before any eviction.
+/// Checks that the leader transfers leadership as soon as its node is cordoned, before any eviction.
 async fn leader_leaves(story: &Story, store: &Store, load: &Load) -> Result<()> {
     let leader = store.leader().await?;
     let node = store.pods_api().get(&leader).await?.spec;
@@ -64,8 +63,7 @@ async fn leader_leaves(story: &Story, store: &Store, load: &Load) -> Result<()> 
     Ok(())
 }
 
-/// Drains all nodes while members are being added. The first member alone has no quorum to spare, so writes
-/// wait while its node is closed.
+/// Drains all nodes during a scale-out from one member. Writes stall while that member's node is drained.
 pub async fn in_scale(story: Story) -> Result<()> {
     let (store, load) = loaded(&story, 1).await?;
     store.patch(r#"{"replicas": 3}"#).await?;
@@ -100,11 +98,11 @@ pub async fn in_replacement(story: Story) -> Result<()> {
         lost.id
     );
     let volume = store.claims().get_opt(&lost.pod).await?;
-    ensure!(volume.is_none(), "the volume of {} was made again", lost.id);
+    ensure!(volume.is_none(), "the volume of {} was recreated", lost.id);
     load.finish().await.map(drop)
 }
 
-/// Waits until the operation is in flight, then drains all nodes in turn. In the end the store must be whole.
+/// Waits for the operation to start, then drains each node in turn. The cluster must end up healthy.
 async fn drained_in(story: &Story, store: &Store, load: &Load, kind: OperationKind) -> Result<()> {
     let is_in_flight = |cluster: &TaskStoreCluster| {
         let status = cluster.status.as_ref();
@@ -127,7 +125,7 @@ async fn drained_in(story: &Story, store: &Store, load: &Load, kind: OperationKi
     Ok(())
 }
 
-/// Returns a selector for this store's pods, so that the pods of other stories stay where they are.
+/// Returns a selector for this store's pods, so that the pods of other tests stay where they are.
 async fn members_only(store: &Store) -> Result<String> {
     let status = store.get().await?.status.context("no status")?;
     let id = status.identity.context("no identity")?.cluster_id;
@@ -145,8 +143,7 @@ async fn drain(story: &Story, node: &str, selector: &str) -> Result<f64> {
     Ok(seconds)
 }
 
-/// Drains a node for good. The member's volume cannot move, but the spec lets another member replace it at
-/// once.
+/// Drains a node permanently. The member's volume cannot move, so `onDrain: Replace` replaces it immediately.
 pub async fn replaced(story: Story) -> Result<()> {
     let (store, load) = loaded(&story, 3).await?;
     store
@@ -255,7 +252,7 @@ async fn one_goes_one_waits(story: &Story, store: &Store, pods: &[String]) -> Re
         .context("the first eviction")?;
     match api.evict(&pods[1], &EvictParams::default()).await {
         Err(kube::Error::Api(status)) if status.code == TOO_MANY_REQUESTS => {}
-        other => bail!("the second eviction was not refused: {other:?}"),
+        other => bail!("the second eviction was not rejected: {other:?}"),
     }
     let waits =
         |cluster: &TaskStoreCluster| says(cluster, ConditionType::Degraded, Reason::DrainWaiting);
@@ -264,6 +261,6 @@ async fn one_goes_one_waits(story: &Story, store: &Store, pods: &[String]) -> Re
         .await?;
     match api.evict(&pods[1], &EvictParams::default()).await {
         Err(kube::Error::Api(status)) if status.code == TOO_MANY_REQUESTS => Ok(()),
-        other => bail!("the second eviction was not refused for long: {other:?}"),
+        other => bail!("the second eviction did not stay blocked: {other:?}"),
     }
 }

@@ -1,4 +1,4 @@
-//! A store for clients outside: its Service, its certificate and its labels are as the spec asks, and follow it.
+//! The Service, certificate and pod labels for external clients follow the spec.
 
 use super::Story;
 use super::made::small;

@@ -1,5 +1,5 @@
-//! The leader is fenced under load. Another member leads. The fenced one stays a voter but serves nobody, and
-//! comes back when the fence is lifted.
+//! The leader is fenced under load. It transfers leadership and stops serving but stays a voter, and returns when
+//! unfenced.
 
 use super::Story;
 use super::made::loaded;
@@ -42,7 +42,7 @@ pub async fn leader_fenced(story: Story) -> Result<()> {
     };
     ensure!(
         voters(found) == before.membership.map(|known| known.voters),
-        "the fenced member lost its seat"
+        "the fenced member is no longer a voter"
     );
     store.patch(r#"{"fenced": []}"#).await?;
     store.pod_ready(&leader, READY_LIMIT).await?;

@@ -1,10 +1,10 @@
-//! Figures that stories measure, with p50 and the worst value of repeated runs.
+//! Measurements of e2e tests, with the median and worst value over repeated runs.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::Mutex;
 
-/// Figures by name. A name ends with its unit: `ready_seconds`, `write_gap_ms`.
+/// A measurement's name ends with its unit: `ready_seconds`, `write_gap_ms`.
 #[derive(Default, Debug)]
 pub struct Figures(Mutex<BTreeMap<String, Vec<f64>>>);
 
@@ -17,7 +17,7 @@ impl Figures {
         all.entry(name.to_owned()).or_default().push(value);
     }
 
-    /// Returns one line per figure, or nothing if there is none. The smallest value is the best.
+    /// Returns one line per measurement, or nothing if there is none. The smallest value is the best.
     pub fn table(&self) -> String {
         let all = self
             .0
@@ -28,7 +28,7 @@ impl Figures {
             let _ = writeln!(
                 text,
                 "{:<56} {:>5} {:>10} {:>10}",
-                "figure", "runs", "p50", "worst"
+                "measurement", "runs", "p50", "worst"
             );
         }
         for (name, values) in all.iter() {

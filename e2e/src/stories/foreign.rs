@@ -1,5 +1,5 @@
-//! A claim of a new store gets a volume that another store has left. The volume is set aside untouched, and the new
-//! store begins with another one.
+//! A new cluster's PVC binds to another store's volume. The volume is retired untouched, and the cluster bootstraps on
+//! a different one.
 
 use super::Story;
 use super::came_back::{RETAIN, reclaim, reserve};
@@ -44,7 +44,7 @@ pub async fn volume(story: Story) -> Result<()> {
     let load = Load::start(&store, "load").await?;
     load.goes_on(100).await?;
     load.finish().await?;
-    // The volume goes with the namespace of this story.
+    // The volume goes with the namespace of this test.
     let policy = left.spec.as_ref();
     let policy = policy.and_then(|spec| spec.persistent_volume_reclaim_policy.as_deref());
     reclaim(&volumes, &left, policy.unwrap_or(RETAIN)).await

@@ -1,6 +1,5 @@
-//! The acting operator is frozen, like a process on a virtual machine that is being moved. Another one takes
-//! over and does what the user asks for. When the first one continues, it knows nothing of all that and must
-//! change nothing.
+//! The active operator is frozen, as during a VM migration, and another takes over. When the first resumes with stale
+//! state, it must change nothing.
 
 use super::Story;
 use super::made::loaded;
@@ -22,7 +21,7 @@ pub async fn operator(story: Story) -> Result<()> {
     let pod = pods.get(first.pod()).await?;
     let restarts = restarts(&pod);
     let uid = pod.metadata.uid.context("a pod has a UID")?;
-    // The operator has just heard of this change, or is in the middle of it, when it is frozen.
+    // Freeze the operator just as it starts on this change.
     store.patch(r#"{"replicas": 5}"#).await?;
     let frozen = Paused::pod(&uid)?;
     acting_operator(&store.kube, Some(&first)).await?;
@@ -41,7 +40,7 @@ pub async fn operator(story: Story) -> Result<()> {
     while of_it(audit.of_namespace(install::NAMESPACE)?).is_empty() {
         ensure!(
             start.elapsed() < READY_LIMIT,
-            "the frozen operator never goes on"
+            "the frozen operator never resumed"
         );
         tokio::time::sleep(ASK_AGAIN).await;
     }
@@ -63,7 +62,7 @@ pub async fn operator(story: Story) -> Result<()> {
     );
     ensure!(
         self::restarts(&pods.get(first.pod()).await?) == restarts,
-        "the frozen operator was restarted instead of going on"
+        "the frozen operator was restarted instead of resuming"
     );
     load.finish().await.map(drop)
 }

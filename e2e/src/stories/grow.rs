@@ -1,5 +1,4 @@
-//! Volumes grow while their members run, if their storage class allows it. Otherwise a condition says that it
-//! does not.
+//! Volumes are expanded online if their storage class allows it. Otherwise a condition reports that.
 
 use super::Story;
 use super::made::{loaded, on_class};
@@ -47,7 +46,7 @@ pub async fn volumes_grow(story: Story) -> Result<()> {
     };
     fixed
         .until(
-            "a condition reports the refused growth",
+            "a condition reports the rejected expansion",
             READY_LIMIT,
             refused,
         )

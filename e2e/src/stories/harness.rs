@@ -1,4 +1,4 @@
-//! Stories about the local cluster itself, on which all other stories depend.
+//! Tests of the local cluster itself, on which all other tests depend.
 
 use super::Story;
 use crate::bucket;
@@ -11,7 +11,7 @@ use kube::api::{Api, ListParams};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-/// Returns a pod with a volume. The sandbox program is its only container.
+/// Returns a pod with a volume. The sandbox binary is its only container.
 fn pod(name: &str, node: &str, class: &str) -> String {
     let image = layout::PAUSE_IMAGE;
     format!(
@@ -65,7 +65,7 @@ pub async fn pods_find_each_other(story: Story) -> Result<()> {
         .add("two_pods_ready_seconds", start.elapsed().as_secs_f64());
     if !local::may_grow_volumes()? {
         say(
-            "pods-find-each-other: no volume is grown, root on this machine lacks CAP_SYS_RESOURCE",
+            "harness-volumes: skipping expansion, because root lacks CAP_SYS_RESOURCE",
         );
         return Ok(());
     }
@@ -134,7 +134,7 @@ pub async fn node_returns(story: Story) -> Result<()> {
     Ok(())
 }
 
-/// Checks that a node that is cut off is noticed, and is Ready again when the cut ends.
+/// A partitioned node must become unreachable, and Ready again once the partition heals.
 pub async fn node_is_cut_off(story: Story) -> Result<()> {
     let node = local::node("worker-3")?;
     let name = format!("node/{}", node.name);
@@ -209,7 +209,7 @@ const MOMENTS: [Moment; 4] = [
             .join("logs/init.log")
             .exists()
     }),
-    ("the API server's first answer", || {
+    ("the API server's first response", || {
         layout::home(layout::WORKERS[0].name)
             .join("logs/init.log")
             .exists()
@@ -226,11 +226,11 @@ pub async fn killed_up_leaves_nothing(story: Story) -> Result<()> {
     bucket::make().await?;
     local::down(Buckets::Stay).await?;
     ensure!(
-        local::leftovers()? == [format!("folder {}", layout::BUCKETS)] && bucket::folder().exists(),
+        local::leftovers()? == [format!("directory {}", layout::BUCKETS)] && bucket::folder().exists(),
         "besides a bucket, which was to be kept, these are left: {:?}",
         local::leftovers()?
     );
-    // The path of the program is not used, because another build may have replaced the file since this program
+    // The path of the binary is not used, because another build may have replaced the file since this binary
     // started.
     let own = format!("/proc/{}/exe", std::process::id());
     for (name, moment) in MOMENTS {

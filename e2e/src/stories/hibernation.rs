@@ -1,4 +1,4 @@
-//! A cluster hibernates and wakes up. Its volumes stay, and its state is the same to the last bit.
+//! A cluster hibernates and resumes with the same volumes and an identical state.
 
 use super::Story;
 use super::load::Load;

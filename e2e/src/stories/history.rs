@@ -1,5 +1,5 @@
-//! Records what happened to a store's objects, in the one order that the API server gives all writes. etcd
-//! counts the writes of all kinds together, and a resourceVersion is that count.
+//! Records all writes to a cluster's objects in a single order. That works because a resourceVersion is etcd's
+//! revision, which is global across kinds.
 
 use crate::store::Store;
 use anyhow::{Context, Result};
@@ -70,7 +70,7 @@ impl<K: Clone> Record<K> {
         seen.clone()
     }
 
-    /// Waits for a write that is as wanted. Returns the first one.
+    /// Waits for the first write that matches.
     pub async fn first(
         &self,
         what: &str,
@@ -85,7 +85,7 @@ impl<K: Clone> Record<K> {
             }
             anyhow::ensure!(
                 start.elapsed() < limit,
-                "{what}: not within {} s",
+                "{what}: timed out after {} s",
                 limit.as_secs()
             );
             tokio::time::sleep(ASK_AGAIN).await;

@@ -1,6 +1,5 @@
-//! Stores that go back in place. In one story somebody settles and creates tasks by mistake, and the store goes
-//! back to the second before, under load, while its previous state is kept. In the other all volumes are lost
-//! at once.
+//! In-place restores: a point-in-time restore under load that undoes a mistake and retains the previous state, and a
+//! restore after losing all volumes.
 
 use super::backup::by_hand;
 use super::load::Load;
@@ -38,7 +37,7 @@ pub async fn gone_back(story: Story) -> Result<()> {
     load.goes_on(50).await?;
     by_hand(&store, "second").await?;
     let ledger = load.finish().await?;
-    // This load runs in the second that is restored to, and until the store is whole again.
+    // This load spans the restore point, and runs until the cluster is healthy again.
     let load = Load::start(&store, "meanwhile").await?;
     load.goes_on(50).await?;
     let client = store.client().await?.with_deadline(READY_LIMIT);
@@ -72,10 +71,10 @@ pub async fn gone_back(story: Story) -> Result<()> {
     let is = is.context("no identity")?;
     ensure!(
         is.cluster_id == was.cluster_id && is.incarnation > was.incarnation,
-        "the identity was {was:?} and after going back is {is:?}"
+        "the identity was {was:?} and after the restore is {is:?}"
     );
     let client = store.client().await?.with_deadline(READY_LIMIT);
-    ledger.check(&client).await.context("after going back")?;
+    ledger.check(&client).await.context("after the restore")?;
     let second = Timestamp::from_second(good.as_second())?;
     let kept = meanwhile.check_until(&client, second).await;
     kept.context("the load that ran in that second")?;
@@ -94,15 +93,13 @@ pub async fn gone_back(story: Story) -> Result<()> {
     );
     let after = Load::start(&store, "after").await?;
     after.goes_on(50).await?;
-    // The new incarnation backs up into a folder of its own. The folder that it was restored from stays as it
-    // was.
+    // The new incarnation backs up into its own directory, leaving the source's untouched.
     let (_, backup) = by_hand(&store, "after").await?;
     laptop::restores(&story, "after", &backup).await?;
     after.finish().await.map(drop)
 }
 
-/// Deletes all pods and volumes of a store at work. Only the objects that people applied and the bucket are
-/// left.
+/// Deletes all pods and volumes under load, leaving only the custom resources and the bucket.
 pub async fn volumes_lost(story: Story) -> Result<()> {
     let (store, load) = kept(&story).await?;
     by_hand(&store, "second").await?;
@@ -123,7 +120,7 @@ pub async fn volumes_lost(story: Story) -> Result<()> {
     }
     let ledger = load.stop().await;
     let start = Instant::now();
-    // The order asks for no safety backup, because a store without a majority cannot be backed up.
+    // No safety backup, because a cluster without quorum cannot take one.
     let order = order(&story, "back", &was, &was, false)?;
     let status = ordered(&story, "back", &order).await?;
     let restored = ended_well(&status)?;
@@ -164,7 +161,7 @@ async fn settle_early(client: &TaskStoreClient) -> Result<()> {
     Ok(())
 }
 
-/// Orders the store back to this moment. Returns the final status of the restore.
+/// Restores the cluster in place to `moment`, and returns the final status.
 async fn go_back(
     story: &Story,
     name: &str,
@@ -181,7 +178,7 @@ async fn go_back(
     ordered(story, name, &format!("{order}  {upto}\n")).await
 }
 
-/// Returns the order to restore the store in place, to the end of what it has in its bucket.
+/// Returns the manifest of an in-place restore to the end of the shipped log.
 pub fn order(
     story: &Story,
     name: &str,
@@ -209,8 +206,7 @@ spec:
     ))
 }
 
-/// Orders a restore with a wrong identity as its confirmation. The message must say where to find the right
-/// one.
+/// A restore with the wrong identity must fail, and say where to find the right one.
 async fn refused(story: &Story, was: &Identity, moment: Timestamp) -> Result<()> {
     let status = go_back(story, "mistaken", was, was.incarnation + 1, moment).await?;
     let message = status.message.clone().unwrap_or_default();

@@ -1,6 +1,5 @@
-//! Checks that the bucket and the encryption key are enough, without any Kubernetes. Over S3, this machine
-//! lists, verifies, downloads and restores what is there, and must get the state that the restored store
-//! reports.
+//! Checks that the bucket and the encryption key are enough without Kubernetes. The CLI lists, verifies, exports and
+//! restores a backup, and must get the state that the restored cluster reports.
 
 use super::Story;
 use crate::bucket;
@@ -27,13 +26,13 @@ pub async fn agrees(story: &Story, was: &Identity, restored: &Restored) -> Resul
     Ok(())
 }
 
-/// Checks with a drill that the previous backup and the log lead to the state that the newest backup reports.
+/// Runs a restore test: the previous backup plus the log must reproduce the newest backup.
 pub async fn compares(story: &Story, of: &Identity) -> Result<()> {
     let laptop = Laptop::new(story, &of.cluster_id, of.incarnation).await?;
     let drilled = laptop.says(&["backup", "drill"]).await?;
     ensure!(
         drilled["compared"].is_string(),
-        "a drill here compared nothing: {drilled}"
+        "the offline restore test compared nothing: {drilled}"
     );
     Ok(())
 }
@@ -53,7 +52,7 @@ pub async fn restores(story: &Story, name: &str, backup: &TaskStoreBackupStatus)
     Ok(())
 }
 
-/// A folder in which `taskstore` works, and the arguments that describe the bucket.
+/// A directory in which `taskstore` works, and the arguments that describe the bucket.
 struct Laptop {
     taskstore: PathBuf,
     folder: TempDir,
@@ -86,7 +85,7 @@ impl Laptop {
         taskstore.arg("--json").args(&self.bucket);
         taskstore.envs(bucket::credentials()?);
         let said = output(&mut taskstore).await?;
-        serde_json::from_str(&said).with_context(|| format!("the answer is not JSON: {said}"))
+        serde_json::from_str(&said).with_context(|| format!("the output is not JSON: {said}"))
     }
 
     async fn restore(&self, upto_index: u64) -> Result<Value> {
@@ -96,7 +95,7 @@ impl Laptop {
         self.says(&["restore", &upto, &data]).await
     }
 
-    /// Runs every command that changes nothing on the backup that a store was restored from.
+    /// Runs every read-only command on the backup that a cluster was restored from.
     async fn looks_at(&self, restored: &Restored) -> Result<()> {
         let name = restored.backup.as_str();
         let listed = self.says(&["backup", "list"]).await?;

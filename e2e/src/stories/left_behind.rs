@@ -1,6 +1,5 @@
-//! A store at work goes back in place while old members run on where nobody else reaches them. A minority of
-//! them can neither serve nor join. A majority serves the clients on its side, but none that has heard of the
-//! new incarnation.
+//! An in-place restore while old members keep running behind a partition. A partitioned minority can neither serve nor
+//! rejoin. A partitioned quorum serves its side, but no client that has seen the new incarnation.
 
 use super::backup::by_hand;
 use super::cut_off::Island;
@@ -64,7 +63,7 @@ async fn beside(
     who: CutOff,
 ) -> Result<()> {
     let Before { store, client, .. } = before;
-    // Until Kubernetes notices the cut, it places new pods on nodes that nobody reaches.
+    // Until Kubernetes notices the partition, it schedules new pods onto unreachable nodes.
     for node in &island.nodes {
         let name = format!("node/{}", node.name);
         let unheard = [
@@ -75,7 +74,7 @@ async fn beside(
         ];
         story.cluster.kubectl(&unheard).await?;
     }
-    // A store without a majority cannot be backed up, so only the other case asks for a safety backup.
+    // A cluster without quorum cannot take a safety backup.
     let mut order = order(story, "back", was, was, who == CutOff::Minority)?;
     match who {
         CutOff::Minority => {
@@ -94,10 +93,10 @@ async fn beside(
     create(client, "after").await?;
     store.ready(3, READY_LIMIT).await?;
     let ledger = before.ledger.check(client).await;
-    ledger.context("after going back")?;
+    ledger.context("after the restore")?;
     let meanwhile = load.stop().await;
     let kept = meanwhile.check_until(client, restored.restored_to.0).await;
-    kept.context("the load that ran when the members were cut off")?;
+    kept.context("the load that ran when the members were partitioned")?;
     check_held(client, &before.held).await?;
     laptop::agrees(story, was, &restored).await?;
     match who {
@@ -106,8 +105,7 @@ async fn beside(
     }
 }
 
-/// Checks that the restore waits. Nobody can confirm that the cut-off pods have ended, so the store stays as it
-/// is until its user accepts that.
+/// The partitioned pods cannot be confirmed as stopped, so the restore must wait for `acceptUnconfirmed`.
 async fn waits_for_word(story: &Story, store: &Store, was: &Identity) -> Result<()> {
     let restores: Api<TaskStoreRestore> = Api::namespaced(store.kube.clone(), &story.namespace);
     let waits = |found: Option<&TaskStoreRestore>| {

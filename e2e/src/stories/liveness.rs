@@ -1,5 +1,5 @@
-//! Raft decides which members are alive, whatever Kubernetes thinks of their nodes. A leader that is cut off is
-//! replaced although it still runs. A member whose node's kubelet is silent is not replaced.
+//! Raft decides which members are alive, not the node status. A partitioned leader is replaced although it still runs,
+//! and a member whose kubelet hangs is not.
 
 use super::Story;
 use super::plugin::Plugin;
@@ -13,7 +13,7 @@ use kube::runtime::wait::await_condition;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// The cut-off leader runs on all the while, and must find no way back in afterwards.
+/// The partitioned leader keeps running, and must not rejoin afterwards.
 pub async fn leader_cut_off(story: Story) -> Result<()> {
     let (store, load) = impatient(&story).await?;
     let lost = follower(&store).await?;
@@ -37,7 +37,7 @@ pub async fn leader_cut_off(story: Story) -> Result<()> {
     load.finish().await.map(drop)
 }
 
-/// Silences a node's kubelet for longer than a lost member would be kept.
+/// Freezes a node's kubelet for longer than `replacement.after`.
 pub async fn kubelet_silent(story: Story) -> Result<()> {
     let (store, load) = impatient(&story).await?;
     let lives = follower(&store).await?;
@@ -60,7 +60,7 @@ pub async fn kubelet_silent(story: Story) -> Result<()> {
     let member = members.find(|member| member.id == lives.id);
     ensure!(
         member.is_some_and(|member| member.lost_since.is_none()),
-        "the member counts as lost: {member:?}"
+        "the member is marked lost: {member:?}"
     );
     until_ready(&store, node.name, true).await?;
     store.healed(3, READY_LIMIT).await?;
@@ -79,6 +79,6 @@ async fn until_ready(store: &Store, node: &str, ready: bool) -> Result<()> {
     let is_so = |node: Option<&Node>| node.is_some_and(|node| says_ready(node) == ready);
     timeout(READY_LIMIT, await_condition(nodes, node, is_so))
         .await
-        .with_context(|| format!("{node} does not come to be Ready={ready}"))??;
+        .with_context(|| format!("{node} did not become Ready={ready}"))??;
     Ok(())
 }

@@ -1,5 +1,4 @@
-//! A steady load beside a story, and the check that ends every story: nothing acknowledged is lost, and nothing
-//! is settled twice.
+//! Background load for a test, and its final check: no acknowledged task is lost, and none is settled twice.
 
 use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
@@ -17,8 +16,8 @@ use crate::store::Store;
 
 const PRODUCERS: usize = 3;
 const WORKERS: usize = 2;
-/// The load is gentle, because the stories share a small machine: the producers create one task every 10 ms. Without
-/// its pause a worker would get one task at a time, which costs three writes for each task.
+/// The load is light, because tests share a small machine: about one task every 10 ms. Workers pause between claims so
+/// that they get batches, instead of costing three writes per task.
 const PACE: Pace = Pace {
     producer_rest: Duration::from_millis(25),
     worker_rest: Duration::from_millis(100),
@@ -26,12 +25,12 @@ const PACE: Pace = Pace {
     backlog: usize::MAX,
 };
 const QUEUE: &str = "load";
-/// Leases are short, so that the tasks of a claim whose answer was lost come back within the story.
+/// Short, so that tasks whose claim response was lost are redelivered within the test.
 const LEASE_MS: u64 = 10_000;
-/// The deadline outlasts any failure that a story causes. A call that gives up fails the story.
+/// Outlasts any fault that a test injects. A call that times out fails the test.
 const CALL_DEADLINE: Duration = Duration::from_secs(90);
 const GO_ON_LIMIT: Duration = Duration::from_secs(90);
-/// The time to finish a call that was sent just before the end, and the tasks that the workers then have left.
+/// Time for in-flight calls and the remaining tasks to finish.
 const FINISH_LIMIT: Duration = Duration::from_secs(180);
 
 /// Producers and workers that run on a store.
@@ -46,7 +45,7 @@ pub struct Ledger {
     namespace: String,
 }
 
-/// Numbered tasks without end. The result of each is its id.
+/// An endless series of numbered tasks. The result of each is its ID.
 #[derive(Default)]
 struct Numbers(AtomicU64);
 
@@ -67,8 +66,8 @@ impl Job for Numbers {
 }
 
 impl Load {
-    /// Starts the load. Returns once the first task is acknowledged. The namespace is one within the store, and
-    /// keeps two loads of one story apart.
+    /// Starts the load and waits for the first acknowledged task. `namespace` is a store namespace, which separates the
+    /// loads of one test.
     pub async fn start(store: &Store, namespace: &str) -> Result<Self> {
         let mut queues = Vec::new();
         for _ in 0..=PRODUCERS + WORKERS {
@@ -105,7 +104,7 @@ impl Load {
     async fn until(&self, met: impl FnMut(&Progress) -> bool) -> Result<()> {
         let mut progress = self.work.ledger.progress.subscribe();
         let wait = timeout(GO_ON_LIMIT, progress.wait_for(met)).await;
-        wait.context("the store takes no more tasks")??;
+        wait.context("the store stopped accepting tasks")??;
         Ok(())
     }
 
@@ -118,7 +117,7 @@ impl Load {
     /// Stops creating, lets the workers finish, and checks everything that was acknowledged.
     pub async fn finish(mut self) -> Result<Ledger> {
         let finish = timeout(FINISH_LIMIT, self.work.finish()).await;
-        finish.context("tasks are left over that no worker gets")??;
+        finish.context("some tasks were never claimed")??;
         let ledger = self.ledger();
         ledger.check(&self.queue.client).await?;
         Ok(ledger)
@@ -151,8 +150,7 @@ impl Ledger {
         self.ledger.seen().created.values().max().copied()
     }
 
-    /// Checks a store that was restored to a moment of its own time. Everything acknowledged before that moment
-    /// must be there.
+    /// Checks that a store restored to `moment` has everything that was acknowledged before it.
     pub async fn check_until(&self, client: &TaskStoreClient, moment: Timestamp) -> Result<()> {
         let held = held(&queue(client.clone(), &self.namespace)).await?;
         let seen = self.ledger.seen();

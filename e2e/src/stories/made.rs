@@ -1,4 +1,4 @@
-//! The start of most product stories: a small cluster, and load on it.
+//! Fixtures for most tests: a small cluster, optionally under load.
 
 use super::Story;
 use super::load::Load;

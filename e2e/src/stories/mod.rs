@@ -1,8 +1,7 @@
-//! User stories on a real Kubernetes, each an async function that fails with an error.
+//! End-to-end tests on a real Kubernetes cluster. Each is an async function, listed in `registry`.
 //!
-//! A story gets a namespace of its own, which enforces the `restricted` pod security standard, on a
-//! cluster it may share with others. It waits on events and records figures; the runner repeats,
-//! prints p50 and worst of every figure, and shows the namespace when a story failed.
+//! A test gets its own namespace, which enforces the `restricted` Pod Security Standard, on a cluster that it may share
+//! with other tests. The runner summarizes their measurements, and prints diagnostics after a failure.
 
 mod accounts;
 mod backup;
@@ -67,35 +66,32 @@ pub use figures::Figures;
 pub use runner::{Report, Selection, main, run};
 pub use table::all;
 
-/// What a story needs from the machine. A run plays the stories in the order of these variants.
+/// What a test needs. Tests run in the order of these variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Needs {
-    /// Any Kubernetes will do, and others may use it meanwhile.
+    /// Any cluster, shared with other tests.
     AnyCluster,
-    /// The local cluster: its images, the processes and disks of its pods, its S3 server. Others may use it meanwhile.
+    /// The local cluster, shared with other tests: for its images, processes, disks or S3 server.
     LocalCluster,
-    /// Any Kubernetes will do, but the story runs alone: it cordons and drains whole nodes, or keeps all of the cluster
-    /// busy.
+    /// Any cluster, exclusively: the test drains nodes or loads the whole cluster.
     AnyNodes,
-    /// The story runs alone on the local cluster, whose nodes fail or whose operator is taken away.
+    /// The local cluster, exclusively: the test kills nodes or removes the operator.
     LocalNodes,
-    /// The story looks at the whole local cluster, so it runs alone and after everything of earlier stories is gone.
+    /// The local cluster, exclusively, after all earlier tests are cleaned up.
     QuietCluster,
-    /// The story may take the local cluster down. It runs last and alone, and only if this run made the cluster or the
-    /// story was asked for by its name.
+    /// The test may destroy the local cluster. It runs last, and only if this run created the cluster or the test was
+    /// selected by name.
     WholeMachine,
 }
 
-/// What a story is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum About {
     /// The local cluster itself.
     Harness,
-    /// The product: both charts are installed before it.
+    /// The product. Both charts are installed first.
     Product,
 }
 
-/// A story's name, needs and function.
 #[derive(Clone, Copy)]
 pub struct Entry {
     pub name: &'static str,
@@ -113,26 +109,26 @@ impl Entry {
     }
 }
 
-/// Where a story plays.
+/// The context that a test runs in.
 #[derive(Clone)]
 pub struct Story {
     pub cluster: Cluster,
-    /// The namespace that is created for this story and removed after it.
+    /// The namespace that is created for this test and removed after it.
     pub namespace: String,
     pub figures: Arc<Figures>,
-    /// How long a store at rest is looked at.
+    /// How long to observe an idle cluster.
     pub at_rest: Duration,
 }
 
 impl Story {
-    /// kubectl in the story's namespace.
+    /// kubectl in the test's namespace.
     pub async fn kubectl(&self, arguments: &[&str]) -> anyhow::Result<String> {
         let mut all = vec!["--namespace", &self.namespace];
         all.extend(arguments);
         self.cluster.kubectl(&all).await
     }
 
-    /// Gives a node of the local cluster its power back, and waits until it is Ready.
+    /// Powers a local node on, and waits until it is Ready.
     pub async fn start_node(&self, node: &local::Node) -> anyhow::Result<()> {
         local::start(node).await?;
         let name = format!("node/{}", node.name);
@@ -140,7 +136,7 @@ impl Story {
         self.cluster.kubectl(&ready).await.map(drop)
     }
 
-    /// `kubectl apply` of YAML in the story's namespace.
+    /// `kubectl apply` of YAML in the test's namespace.
     pub async fn apply(&self, yaml: &str) -> anyhow::Result<String> {
         self.cluster
             .kubectl_feed(&["--namespace", &self.namespace, "apply", "-f", "-"], yaml)
@@ -148,7 +144,7 @@ impl Story {
     }
 }
 
-/// Whether a story was chosen by name or came with all others.
+/// Whether a test was selected by name, or as part of a full run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Asked {
     ByName,
@@ -160,7 +156,7 @@ impl Needs {
         !matches!(self, Self::AnyCluster | Self::LocalCluster)
     }
 
-    /// Whether stories with these needs may use the local S3 server.
+    /// Whether tests with these needs may use the local S3 server.
     fn may_use_bucket(self) -> bool {
         !matches!(self, Self::AnyCluster | Self::AnyNodes)
     }

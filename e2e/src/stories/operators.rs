@@ -1,5 +1,5 @@
-//! An operator must cope with a lost status, and with another operator that acts at the same time. Stores must cope
-//! with a new version of the operator, and with no operator at all.
+//! The operator must survive a lost status and a second active operator. Clusters must survive an operator upgrade, and
+//! having no operator.
 
 use super::Story;
 use super::history::History;
@@ -23,8 +23,8 @@ use std::collections::BTreeSet;
 const SECOND: &str = "second";
 const SECOND_LEASE: &str = "second-taskstore-operator";
 
-/// Deletes the whole status, as a backup tool or `kubectl replace` does. The operator must find it again and
-/// restart nothing.
+/// Deletes the whole status, as a backup tool or `kubectl replace` does. The operator must rebuild it without
+/// restarting anything.
 pub async fn status_lost(story: Story) -> Result<()> {
     let (store, load) = loaded(&story, 3).await?;
     let (before, pods) = (identity(&store.get().await?), pod_uids(&store).await?);
@@ -50,7 +50,7 @@ pub async fn status_lost(story: Story) -> Result<()> {
     );
     ensure!(
         pod_uids(&store).await? == pods,
-        "pods were made again for a lost status"
+        "pods were recreated for a lost status"
     );
     ensure!(
         story.kubectl(&volumes).await? == kept,
@@ -132,9 +132,8 @@ async fn scaled_by_two(story: &Story) -> Result<()> {
     load.finish().await.map(drop)
 }
 
-/// Upgrades the operator, which then has another default image for members. Only new stores may get it, and no
-/// running member may restart. Then removes the operator: running stores must serve on, and none of our objects
-/// may block the deletion of a namespace.
+/// Upgrades the operator to another default image, which only new clusters may get. Then removes the operator: clusters
+/// must keep serving, and nothing may block namespace deletion.
 pub async fn upgraded_and_gone(story: Story) -> Result<()> {
     let image = images::again(&images::product().await?.node).await?;
     story.cluster.load(&image.archive).await?;
@@ -170,7 +169,7 @@ async fn new_store(story: &Story, image: &Image) -> Result<()> {
     Ok(())
 }
 
-/// Returns the cluster's identity, which must survive everything in these stories.
+/// Returns the cluster's identity, which must survive everything in these tests.
 fn identity(cluster: &TaskStoreCluster) -> Option<(String, u16)> {
     let identity = cluster.status.as_ref()?.identity.as_ref()?;
     Some((identity.cluster_id.clone(), identity.incarnation))

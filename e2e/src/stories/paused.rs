@@ -1,6 +1,6 @@
-//! While a cluster is paused, it is broken in every way that its operator would repair. The operator must write
-//! nothing and ask nothing of any member until the pause ends. Then the cluster heals. In one of these cases
-//! somebody starts a removed member again, which finds no certificate.
+//! A paused cluster is broken in every way that the operator would repair. The operator must write nothing and send no
+//! admin request until it resumes, and then heal the cluster. A removed member that is restarted meanwhile must find no
+//! certificate.
 
 use super::Story;
 use super::made::loaded;
@@ -78,15 +78,15 @@ pub async fn broken(story: Story) -> Result<()> {
     budgets
         .get(&budget)
         .await
-        .context("the budget stays away")?;
+        .context("the budget was not recreated")?;
     services
         .get(&service)
         .await
-        .context("the Service stays away")?;
+        .context("the Service was not recreated")?;
     load.finish().await.map(drop)
 }
 
-/// Returns the removed pod as an operator would create it that has not heard of the removal.
+/// Returns the removed pod as a stale operator would recreate it.
 fn again(removed: &Pod) -> Pod {
     let was = &removed.metadata;
     Pod {
@@ -128,7 +128,7 @@ async fn finds_no_certificate(store: &Store, pod: &str) -> Result<()> {
     Ok(())
 }
 
-/// Returns how many orders each Ready member has received, by method.
+/// Returns each Ready member's admin request counters.
 async fn told(store: &Store) -> Result<BTreeMap<String, Metrics>> {
     let mut told = BTreeMap::new();
     for pod in store.pods().await?.iter().filter(|pod| is_ready(pod)) {
@@ -145,12 +145,12 @@ fn nobody_told(
 ) -> Result<()> {
     ensure!(
         after.len() >= 2,
-        "at least two members should serve on, and these do: {after:?}"
+        "at least two members should keep serving, and these do: {after:?}"
     );
     for (pod, told) in after {
         ensure!(
             !told.is_empty() && before.get(pod) == Some(told),
-            "in a paused cluster {pod} received an order: {before:?}, then {told:?}"
+            "in a paused cluster {pod} received an admin request: {before:?}, then {told:?}"
         );
     }
     Ok(())

@@ -1,5 +1,5 @@
-//! `kubectl taskstore` on a running cluster: it shows the members, hands the leadership over under load, shows
-//! what the operator would do next, and names the rights that its caller lacks.
+//! `kubectl taskstore` on a running cluster: status, switchover under load, plan, and errors that name a missing
+//! permission.
 
 use super::Story;
 use super::made::loaded;
@@ -81,7 +81,7 @@ pub async fn asked(story: Story) -> Result<()> {
     load.finish().await.map(drop)
 }
 
-/// The built plugin, and the story whose kubectl finds it.
+/// The built plugin, and the test whose kubectl finds it.
 pub struct Plugin {
     folder: PathBuf,
     story: Story,
@@ -119,7 +119,7 @@ impl Plugin {
         self.says(&["restart", &store.name]).await.map(drop)
     }
 
-    /// Returns what `kubectl taskstore` prints in the story's namespace.
+    /// Returns what `kubectl taskstore` prints in the test's namespace.
     async fn says(&self, arguments: &[&str]) -> Result<String> {
         let in_namespace = ["--namespace", self.story.namespace.as_str()];
         let all = [&["taskstore"], arguments, &in_namespace].concat();
@@ -164,7 +164,7 @@ pub async fn follower(store: &Store, leader: &str) -> Result<String> {
     pods.find(|pod| pod != leader).context("only one member")
 }
 
-/// Returns the kubeconfig of a user who has the role `view` in the story's namespace.
+/// Returns the kubeconfig of a user who has the role `view` in the test's namespace.
 async fn viewer(story: &Story) -> Result<tempfile::NamedTempFile> {
     story
         .kubectl(&["create", "serviceaccount", "viewer"])

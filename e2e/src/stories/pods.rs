@@ -1,5 +1,5 @@
-//! Members die, one at a time or all at once. Those that are left serve on, and the dead ones come back with
-//! their identities.
+//! Members crash, one at a time or all at once. The survivors keep serving, and the others return with their
+//! identities.
 
 use super::Story;
 use super::made::loaded;
@@ -60,7 +60,7 @@ pub async fn all_killed(story: Story) -> Result<()> {
     load.finish().await.map(drop)
 }
 
-/// The leader's pod is deleted, so the leader hands over before it ends.
+/// The leader's pod is deleted, so the leader transfers leadership before it ends.
 pub async fn leader_pod_deleted(story: Story) -> Result<()> {
     let (store, load) = loaded(&story, 3).await?;
     let leader = store.leader().await?;
@@ -89,7 +89,7 @@ pub async fn leader_killed(story: Story) -> Result<()> {
     load.finish().await.map(drop)
 }
 
-/// The leader crashes while DNS does not answer. The other members must still find each other.
+/// The leader crashes during a DNS outage. The other members must still find each other.
 pub async fn leader_killed_without_dns(story: Story) -> Result<()> {
     let (store, load) = loaded(&story, 3).await?;
     let leader = store.leader().await?;

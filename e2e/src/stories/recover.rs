@@ -1,5 +1,5 @@
-//! Two of three nodes lose their power for good, in the middle of the work. The store says what is left, waits
-//! for its user's acknowledgement, and goes on from the survivor. The work goes on too.
+//! Quorum loss: two of three nodes lose power under load. The cluster reports the survivor, waits for confirmation, and
+//! recovers from it.
 
 use super::Story;
 use super::load::{Ledger, Load};
@@ -14,7 +14,7 @@ use crds::{ConditionType, Reason, TaskStoreCluster};
 use std::time::Instant;
 use taskstore_api::{TaskStoreClient, v1};
 
-/// Each hand-over moves the leadership to one of two others, so this many practically always suffice.
+/// Each leadership transfer picks one of two members, so this many practically always suffice.
 const HAND_OVERS_MAX: usize = 20;
 pub const HELD_NAMESPACE: &str = "held";
 const HELD_QUEUE: &str = "held";
@@ -57,7 +57,7 @@ pub async fn majority_lost(story: Story) -> Result<()> {
     check_retired(&store, &lost).await?;
     load.goes_on(50).await?;
     let finished = load.finish().await;
-    finished.context("the load that ran when the majority was lost")?;
+    finished.context("the load that ran when quorum was lost")?;
 
     for node in &nodes {
         story.start_node(node).await?;
@@ -65,7 +65,7 @@ pub async fn majority_lost(story: Story) -> Result<()> {
     check_history(&store, &lost).await
 }
 
-/// Checks that the store serves on when the lost members' nodes are back, and that these members do not return.
+/// Checks that the lost members do not rejoin when their nodes return.
 pub async fn check_history(store: &Store, lost: &[MemberStatus]) -> Result<()> {
     for member in lost {
         store.pod_gone(&member.pod).await?;
@@ -75,7 +75,7 @@ pub async fn check_history(store: &Store, lost: &[MemberStatus]) -> Result<()> {
         members.all(|member| member.id.incarnation() == 2)
     };
     store
-        .until("the lost incarnation is history", READY_LIMIT, is_over)
+        .until("the lost incarnation is gone", READY_LIMIT, is_over)
         .await?;
     store.healed(3, READY_LIMIT).await?;
     check_retired(store, lost).await?;
@@ -84,7 +84,7 @@ pub async fn check_history(store: &Store, lost: &[MemberStatus]) -> Result<()> {
     after.finish().await.map(drop)
 }
 
-/// A store whose three members have worked, and what its user remembers when most of them are gone.
+/// A three-member cluster before quorum loss, with the state to check afterwards.
 pub struct Before {
     pub store: Store,
     pub survivor: MemberStatus,
@@ -109,7 +109,7 @@ impl Before {
         Self::with(store, load, survives).await
     }
 
-    /// Chooses the survivor and ends the load. From then on the members must stay on their nodes.
+    /// Chooses the survivor and stops the load. From then on the members must stay on their nodes.
     pub async fn with(store: Store, load: Load, survives: Survivor) -> Result<Self> {
         let (survivor, lost) = divide(&store, survives).await?;
         let ledger = load.finish().await?;
@@ -135,12 +135,12 @@ impl Before {
             }
             self.store.delete_pod(&self.survivor.pod).await?;
         }
-        anyhow::bail!("{} leads again and again", self.survivor.pod)
+        anyhow::bail!("{} keeps being elected", self.survivor.pod)
     }
 }
 
 /// Chooses the survivor, a leader or a follower, and the members to lose. None of the latter may share a node
-/// with the survivor or with the acting operator.
+/// with the survivor or with the active operator.
 async fn divide(store: &Store, survives: Survivor) -> Result<(MemberStatus, Vec<MemberStatus>)> {
     let busy = operator_node(&store.kube).await?;
     for _ in 0..HAND_OVERS_MAX {
@@ -157,7 +157,7 @@ async fn divide(store: &Store, survives: Survivor) -> Result<(MemberStatus, Vec<
         }
         store.delete_pod(&leader).await?;
     }
-    anyhow::bail!("nobody who may survive leaves the operator's node alone")
+    anyhow::bail!("every choice of survivor would take down the operator's node")
 }
 
 pub fn nodes(lost: &[MemberStatus]) -> Result<Vec<&'static local::Node>> {
@@ -167,7 +167,7 @@ pub fn nodes(lost: &[MemberStatus]) -> Result<Vec<&'static local::Node>> {
         .collect()
 }
 
-/// Creates and claims a task, so that it is running when the majority goes.
+/// Creates and claims a task, so that it is running when quorum is lost.
 pub async fn hold(client: &TaskStoreClient) -> Result<v1::ClaimedTask> {
     create(client, HELD_QUEUE).await?;
     claim(client).await
@@ -241,8 +241,7 @@ pub async fn check_offer(
     Ok(())
 }
 
-/// Acknowledges the recovery. Nobody can confirm that the pods on nodes without power have ended, so the store
-/// must wait and say for which.
+/// Confirms the recovery. Pods on dead nodes cannot be confirmed as stopped, so it must wait and list them.
 pub async fn acknowledge(store: &Store, nonce: &str) -> Result<()> {
     store
         .patch(&format!(r#"{{"recovery": {{"acknowledge": "{nonce}"}}}}"#))
@@ -301,7 +300,7 @@ pub async fn check_held(client: &TaskStoreClient, held: &v1::ClaimedTask) -> Res
     ensure!(
         late.as_ref()
             .is_err_and(taskstore_api::CallError::is_lease_lost),
-        "the token of the lost incarnation is still good: {late:?}"
+        "the token of the lost incarnation is still valid: {late:?}"
     );
     client.complete(complete(again.lease_token)).await?;
     Ok(())

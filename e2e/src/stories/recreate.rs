@@ -1,6 +1,5 @@
-//! A cluster is deleted and created again. The objects that the operator made go. The volumes and the CA stay,
-//! and the new cluster adopts them once its user has made clear which volumes are meant. With `whenDeleted:
-//! Delete` nothing stays.
+//! A cluster is deleted and recreated. Its volumes and CA are retained, and the new cluster adopts them once the user
+//! resolves which volumes are its own. With `whenDeleted: Delete`, nothing is retained.
 
 use super::Story;
 use super::load::Load;

@@ -1,4 +1,4 @@
-//! Somebody installs a release, as a registry and a folder of files have it, and follows the README from there.
+//! Builds a release, installs it from a registry and its files, and follows the README.
 
 use super::{Story, docs};
 use crate::artifacts::{self, Artifacts, How};
@@ -43,7 +43,7 @@ pub async fn installed(story: Story) -> Result<()> {
         docs::readme(story).await
     };
     let told = told.await;
-    // Later stories expect the images of this checkout.
+    // Later tests expect the images of this checkout.
     install::with_helm(&cluster).await?;
     told
 }

@@ -1,5 +1,5 @@
-//! A member is lost for good, and another replaces it without anybody's help. In these stories its node has no
-//! power any more, its volume was deleted, or its disk has lost some bits.
+//! Automatic replacement of a member that is permanently lost: its node dies, its volume is deleted, or its disk is
+//! corrupted.
 
 use super::Story;
 use super::disk::volume;
@@ -21,13 +21,12 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 use tokio::time::timeout;
 
-/// The shortest delay that the rules allow.
+/// The minimum of `replacement.after`.
 pub const AFTER_SECONDS: f64 = 10.0;
 /// A hundred tasks fill the log beyond this offset.
 const DAMAGED_AT: u64 = 16 << 10;
 
-/// Cuts the power of a follower's node. A new voter starts elsewhere while the old node's kubelet is silent.
-/// When the node is back, the old pod must find no way in.
+/// Powers off a follower's node. A new voter starts elsewhere, and the old pod must not rejoin when the node returns.
 pub async fn node_lost(story: Story) -> Result<()> {
     let (store, load) = impatient(&story).await?;
     let lost = follower(&store).await?;
@@ -42,7 +41,7 @@ pub async fn node_lost(story: Story) -> Result<()> {
     let old = store.pods_api().get(&lost.pod).await?;
     ensure!(
         old.metadata.deletion_timestamp.is_some(),
-        "the old pod is not told to end"
+        "the old pod is not being deleted"
     );
     retired(&store, &lost).await?;
 
@@ -67,8 +66,8 @@ pub async fn stays_out(
     Ok(())
 }
 
-/// Deletes a follower's claim and its pod, and then creates the claim again from a copy. A new voter must start
-/// on a volume of its own, and no member may ever run on the copy.
+/// Deletes a follower's PVC and pod, and recreates the PVC without its data. A new voter must start on its own volume,
+/// and no member may run on the recreated one.
 pub async fn volume_lost(story: Story) -> Result<()> {
     let (store, load) = impatient(&story).await?;
     load.take_gap_ms();
@@ -82,7 +81,7 @@ pub async fn volume_lost(story: Story) -> Result<()> {
     let gap = load.take_gap_ms();
     story.figures.add("volume_lost_write_gap_ms", gap);
     let old = store.pods_api().get_opt(&lost.pod).await?;
-    ensure!(old.is_none(), "{} was made again", lost.pod);
+    ensure!(old.is_none(), "{} was recreated", lost.pod);
     retired(&store, &lost).await?;
     load.finish().await.map(drop)
 }
@@ -133,8 +132,7 @@ pub async fn lose_volume(store: &Store) -> Result<MemberStatus> {
     Ok(lost)
 }
 
-/// Creates the claim again as a backup tool would: with its name and labels, but without its data. This fails
-/// if the operator was first.
+/// Recreates the PVC as a backup tool would: same name and labels, no data. Fails if the operator recreated it first.
 async fn make_again(store: &Store, copy: PersistentVolumeClaim) -> Result<()> {
     let (claims, name) = (store.claims(), copy.name_any());
     let is_gone = |found: Option<&PersistentVolumeClaim>| found.is_none();
@@ -157,7 +155,7 @@ async fn make_again(store: &Store, copy: PersistentVolumeClaim) -> Result<()> {
     made.context("make the claim again").map(drop)
 }
 
-/// Creates three members under load, which are replaced soon after they are lost.
+/// Creates three members under load, with the minimum replacement delay.
 pub async fn impatient(story: &Story) -> Result<(Store, Load)> {
     let store = Store::open(&story.cluster, &story.namespace, "store").await?;
     let after = format!("  replacement: {{ after: {AFTER_SECONDS}s }}\n");
@@ -168,7 +166,7 @@ pub async fn impatient(story: &Story) -> Result<(Store, Load)> {
     Ok((store, load))
 }
 
-/// Returns a follower whose node does not run the acting operator.
+/// Returns a follower whose node does not run the active operator.
 pub async fn follower(store: &Store) -> Result<MemberStatus> {
     let leader = store.leader().await?;
     let busy = operator_node(&store.kube).await?;

@@ -1,6 +1,6 @@
-//! Clusters under load cost the API server nothing. For minutes the operator requests only its own Lease and
-//! its watches, looks at the Secrets every ten minutes, and notes once a minute how far the log of one cluster is
-//! shipped. Another operator that takes over the lead reads more, but writes nothing else either.
+//! An unchanged cluster puts no load on the API server. The operator only renews its Lease and watches, checks Secrets
+//! every ten minutes, and updates the restore window once a minute. After an operator failover, the new one reads more
+//! but writes nothing else.
 
 use super::Story;
 use super::load::Load;
@@ -18,10 +18,10 @@ use std::time::{Duration, Instant};
 
 const CLUSTERS: [&str; 3] = ["one", "two", "three"];
 const MINUTES_BETWEEN_LOOKS: f64 = 10.0;
-/// Requests of one look at a store's Secrets: the Secrets and the ConfigMap of three members, the kept spec, and the
+/// Requests per check of a cluster's Secrets: the Secrets and ConfigMap of three members, the accepted spec, and the
 /// cluster before each kind of action.
 const REQUESTS_A_LOOK_MAX: usize = 12;
-/// The next operator looks at everything at once, and would write at once about anything that it took for news.
+/// A new operator reconciles everything immediately, so any spurious write would happen within this time.
 const TAKEN_OVER_FOR: Duration = Duration::from_secs(10);
 
 pub async fn nothing_asked(story: Story) -> Result<()> {
@@ -89,7 +89,7 @@ pub async fn nothing_asked(story: Story) -> Result<()> {
     nothing_written_by_the_next(&story, &stores[0].kube, &of_backups).await
 }
 
-/// Turns backups on, and waits for the first backup and its drill. From then on only the log is shipped.
+/// Enables backups, and waits for the first backup and restore test. After that, only the log is shipped.
 async fn back_up(story: &Story, store: &Store) -> Result<()> {
     bucket::make().await?;
     bucket::secret(&story.cluster, &story.namespace).await?;
@@ -144,7 +144,7 @@ async fn nothing_written_by_the_next(
     let told: Vec<String> = writes.iter().map(|write| write.to_string()).collect();
     ensure!(
         told.is_empty(),
-        "an operator that took over the lead of stores at rest wrote:\n{}",
+        "after a failover, the operator wrote to idle clusters:\n{}",
         told.join("\n")
     );
     Ok(())

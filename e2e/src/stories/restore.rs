@@ -1,6 +1,5 @@
-//! Everything of a store except for its bucket is lost in the middle of the work. The store is restored to its
-//! last second, and another one to an earlier entry. Before that, a drill has shown that this would work.
-//! Everything in the bucket is encrypted.
+//! Disaster recovery from an encrypted bucket, after everything else is lost under load. One cluster is restored to the
+//! last second, and another to an earlier log index.
 
 use super::backup::by_hand;
 use super::load::{Ledger, Load};
@@ -51,7 +50,7 @@ pub async fn namespace_lost(story: Story) -> Result<()> {
     refused(&story, &was).await
 }
 
-/// Checks that the first backup and the log behind it lead to the very state that the second backup restores.
+/// Checks that the first backup plus the log reproduces the second backup exactly.
 async fn replayed(
     story: &Story,
     was: &Identity,
@@ -80,7 +79,7 @@ async fn replayed(
     check_moment(&client, &"the second backup").await
 }
 
-/// The Kubernetes is lost too, and another one is brought up beside the bucket.
+/// The whole Kubernetes cluster is lost, and a new one is created next to the bucket.
 pub async fn kubernetes_lost(story: Story) -> Result<()> {
     let (store, load) = kept(&story).await?;
     by_hand(&store, "second").await?;
@@ -99,7 +98,7 @@ pub async fn kubernetes_lost(story: Story) -> Result<()> {
     back(&story, "kubernetes_lost", &was, &ledger, &held).await
 }
 
-/// Creates a store under load whose log is shipped behind a first backup.
+/// Creates a cluster under load, with a first backup and log shipping.
 pub async fn kept(story: &Story) -> Result<(Store, Load)> {
     bucket::make().await?;
     bucket::secret(&story.cluster, &story.namespace).await?;
@@ -166,7 +165,7 @@ async fn back(
     laptop::compares(story, was).await?;
     let after = Load::start(&store, "after").await?;
     after.goes_on(50).await?;
-    // The restored store backs up into a folder of its own, beside the one that it came from.
+    // The restored cluster backs up into its own directory.
     let (_, backup) = by_hand(&store, "after").await?;
     laptop::restores(story, "after", &backup).await?;
     after.finish().await.map(drop)
@@ -202,7 +201,7 @@ pub fn place(story: &Story) -> Result<String> {
     Ok(place.to_string())
 }
 
-/// Waits for the completion with `kubectl wait`, as people do.
+/// Uses `kubectl wait`, as a user would.
 async fn is_seen_completed(story: &Story, what: &str) -> Result<()> {
     let completed = "--for=jsonpath={.status.phase}=Completed";
     story
@@ -217,16 +216,16 @@ pub async fn drilled(store: &Store) -> Result<()> {
         conditions.is_some_and(|all| is_true(all, ConditionType::BackupVerified))
     };
     let found = store
-        .until("a drill restores the backup", READY_LIMIT, passed)
+        .until("a restore test passes", READY_LIMIT, passed)
         .await?;
     let backup = found.status.and_then(|status| status.backup);
     let drill = backup
         .and_then(|backup| backup.last_drill)
-        .context("there was no drill")?;
-    let restorable = drill.restorable.context("the drill restored nothing")?;
+        .context("there was no restore test")?;
+    let restorable = drill.restorable.context("the restore test restored nothing")?;
     ensure!(
         restorable.tasks >= 100,
-        "the drill restored only {restorable:?}"
+        "the restore test restored only {restorable:?}"
     );
     let gone = store.pods_api();
     let drill = crds::names::drill(&store.name);
@@ -237,12 +236,12 @@ pub async fn drilled(store: &Store) -> Result<()> {
     );
     timeout(READY_LIMIT, gone)
         .await
-        .context("the drill's pod stays")??;
+        .context("the restore test's pod was not deleted")??;
     Ok(())
 }
 
-/// Waits until a restore could go beyond the second of this moment. Reaching that second is not enough, because a
-/// backup from the middle of it may do that. Returns the store's identity.
+/// Waits until the restore window extends past the second of `moment`. Reaching that second is not enough, because a
+/// backup taken within it would. Returns the cluster's identity.
 pub async fn shipped_past(store: &Store, moment: Timestamp) -> Result<Identity> {
     let is_past = |cluster: &TaskStoreCluster| {
         let backup = cluster
@@ -307,7 +306,7 @@ spec:
     ))
 }
 
-/// Orders a restore. Returns its status once it is over.
+/// Applies a TaskStoreRestore, and returns its final status.
 pub async fn ordered(story: &Story, name: &str, order: &str) -> Result<TaskStoreRestoreStatus> {
     story.apply(order).await?;
     let restores: Api<TaskStoreRestore> =
@@ -374,8 +373,8 @@ async fn waiting(client: &TaskStoreClient, queue: &str) -> Result<u64> {
     Ok(stats.available)
 }
 
-/// Orders a restore of a store that is not in the bucket. The message must say so, and no empty store may
-/// start.
+/// A restore from a source that is not in the bucket must fail with a clear message, and must not start an empty
+/// cluster.
 async fn refused(story: &Story, of: &Identity) -> Result<()> {
     let other = Identity {
         incarnation: of.incarnation + 5,

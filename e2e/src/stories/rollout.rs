@@ -1,4 +1,4 @@
-//! A changed spec is rolled out to running members under load: one at a time, the leader last.
+//! Rolling updates under load: one member at a time, the leader last.
 
 use super::Story;
 use super::history::History;
@@ -16,7 +16,7 @@ use k8s_openapi::api::core::v1::Pod;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-/// Rolls out the same program under another tag. Pods keep their UIDs and nodes, and only containers restart.
+/// Rolls out the same binary under another tag. Pods keep their UIDs and nodes, and only containers restart.
 pub async fn image_of_three(story: Story) -> Result<()> {
     roll_image(&story, 3).await
 }
@@ -77,7 +77,7 @@ pub async fn on_request(story: Story) -> Result<()> {
     recreates(&story, &store, load, "restart", plugin.restart(&store)).await
 }
 
-/// Checks that an order recreates every pod, with its volume and identity.
+/// Checks that `order` recreates every pod with its volume and identity.
 async fn recreates(
     story: &Story,
     store: &Store,
@@ -102,7 +102,7 @@ async fn recreates(
             && before
                 .values()
                 .all(|(uid, _)| after.values().all(|(now, _)| now != uid)),
-        "not every pod was made again under its name: {before:?} and now {after:?}"
+        "not every pod was recreated under its name: {before:?} and now {after:?}"
     );
     ensure!(
         self::volumes(&store.get().await?) == volumes,
@@ -113,8 +113,8 @@ async fn recreates(
     load.finish().await.map(drop)
 }
 
-/// Rolls out pods that no node has room for, and an image that does not exist. Both rollouts must stop at the
-/// first member and say why, and must go on from there with a good spec.
+/// Rolls out unschedulable pods, then a missing image. Both must stop at the first member with a clear condition, and
+/// resume once the spec is fixed.
 pub async fn bad_image_then_fix(story: Story) -> Result<()> {
     let (store, load) = loaded(&story, 3).await?;
     let good = image_of_first(&store).await?;
@@ -200,7 +200,7 @@ impl Seen {
         let different: BTreeSet<&String> = order.iter().collect();
         ensure!(
             order.len() == replicas && different.len() == replicas,
-            "members took their turns in this order: {order:?}"
+            "members restarted in this order: {order:?}"
         );
         ensure!(
             order.last().map(String::as_str) == Some(leader),
@@ -210,7 +210,7 @@ impl Seen {
     }
 }
 
-/// Returns the pods whose turn a rollout recorded, in their order.
+/// Returns the pods in the order in which the rollout restarted them.
 fn turns(history: &History) -> Vec<String> {
     let mut order: Vec<String> = Vec::new();
     for (_, cluster) in history.clusters.all() {
@@ -227,7 +227,7 @@ fn turns(history: &History) -> Vec<String> {
     order
 }
 
-/// Describes every write of a pod, as far as it concerns the pod's turn.
+/// Formats the pods' history for a failure message.
 fn told(history: &History) -> String {
     let mut writes = history.pods.all();
     writes.sort_by_key(|(at, _)| *at);

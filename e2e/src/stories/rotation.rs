@@ -1,5 +1,5 @@
-//! Certificates are renewed every minute, and the cluster's CA is replaced on the user's order, under load. No
-//! container restarts, and no connection fails, whether open or new.
+//! Certificates are renewed every minute while the CA is rotated under load. No container restarts, and no connection
+//! fails.
 
 use super::Story;
 use super::load::Load;
@@ -82,7 +82,7 @@ async fn replaced(story: &Story) -> Result<()> {
 
 /// Orders another CA, and waits until the first one is no longer trusted.
 async fn rotate(store: &Store) -> Result<()> {
-    let word = "a story asks for it";
+    let word = "requested by a test";
     let change = serde_json::json!({"tls": {"rotate": word}});
     store.patch(&change.to_string()).await?;
     let is_done = |cluster: &TaskStoreCluster| {
@@ -108,8 +108,7 @@ fn renew(ca_file: &Path, ca_pem: &str) -> Result<()> {
     std::fs::rename(&fresh, ca_file).context("renew the mounted CA")
 }
 
-/// Calls each member on a new connection, again and again, because open connections show nothing of a new
-/// certificate.
+/// Keeps calling each member on a new connection, because only a handshake exercises a new certificate.
 async fn connect_anew(store: &Store, ca_file: &Path) -> Result<()> {
     let ca = Pem::File(ca_file.to_owned());
     loop {
@@ -128,7 +127,7 @@ async fn connect_anew(store: &Store, ca_file: &Path) -> Result<()> {
     }
 }
 
-/// Does one TLS handshake with each member. A client would try again and so hide a refusal.
+/// Does one raw TLS handshake with each member, because a client's retry would hide a failure.
 async fn shake_hands(store: &Store) -> Result<()> {
     let config = store.endpoints().await?.trust.client_config()?;
     let config = Arc::new(config.context("members speak TLS")?);

@@ -1,4 +1,4 @@
-//! Runs stories one after another or side by side, each in a namespace of its own.
+//! Runs e2e tests sequentially or concurrently, each in its own namespace.
 
 use super::{About, Asked, Entry, Figures, Needs, Story, all, choice};
 use crate::cluster::{Cluster, Kind};
@@ -15,50 +15,48 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// A story that hangs is a failed one.
 const STORY_LIMIT: Duration = Duration::from_secs(600);
-/// A run of all stories ends after this many failures, because the rest would fail too.
+/// A full run stops after this many failures, because the rest would probably fail too.
 const FAILED_MAX: usize = 3;
-/// After this time, a run of all stories starts no further one.
+/// A full run starts no more tests after this long.
 const RUN_LIMIT: Duration = Duration::from_mins(65);
 
-/// Which stories to run, and where.
+/// Which tests to run, and where.
 #[derive(Args, Debug, Clone)]
 pub struct Selection {
-    /// Names of stories, or parts of them; all without any.
+    /// Test names or substrings of them [default: all]
     pub names: Vec<String>,
-    /// The stories of `cargo verify`: ten that show the product's promises, and some of the others in turn. The text
-    /// decides between those that were never played on this machine.
-    #[arg(long, value_name = "TEXT", conflicts_with = "names")]
+    /// Run what `cargo verify` runs: the ten core tests and a rotating sample of the others. The seed chooses among
+    /// tests that never ran on this machine
+    #[arg(long, alias = "slice", value_name = "SEED", conflicts_with = "names")]
     pub slice: Option<String>,
-    /// Runs each story so often.
+    /// Number of times to run each test
     #[arg(long, default_value_t = 1)]
     pub repeat: u32,
-    /// How long `nothing-asked-at-rest` looks on.
+    /// How long `idle-api-load` observes the operator
     #[arg(long, default_value_t = 1)]
     pub minutes: u64,
-    /// Number of stories that run at the same time.
+    /// Number of tests to run concurrently
     #[arg(long, default_value_t = 1)]
     pub jobs: usize,
-    /// A cluster of yours instead of the local one; stories that fault nodes are left out.
+    /// Use this cluster instead of the local one. Tests that need the local cluster are skipped
     #[arg(long, env = "TASKSTORE_KUBECONFIG")]
     pub kubeconfig: Option<PathBuf>,
-    /// Keeps the namespaces of failed stories.
+    /// Keep the namespaces of failed tests
     #[arg(long)]
     pub keep: bool,
-    /// Uses the operator that is installed already; nothing is built.
+    /// Use the installed operator and build nothing
     #[arg(long)]
     pub installed: bool,
-    /// Prints the names and ends.
+    /// List the tests and exit
     #[arg(long)]
     pub list: bool,
 }
 
-/// How a run ended.
 #[derive(Default, Debug)]
 pub struct Report {
     pub passed: usize,
-    /// The failed stories, each with its reason.
+    /// The failed tests, each with its reason.
     pub failed: Vec<String>,
     pub figures: Arc<Figures>,
 }
@@ -79,11 +77,11 @@ pub async fn main(selection: &Selection) -> Result<ExitCode> {
     })
 }
 
-/// Runs the selected stories. A failed story is in the report; an error means that the runner itself failed.
+/// Runs the selected tests. A failed test is in the report; an error means that the runner itself failed.
 pub async fn run(cluster: &Cluster, selection: &Selection) -> Result<Report> {
     let chosen = chosen(cluster, selection)?;
     if chosen.iter().any(|entry| entry.about == About::Product) {
-        // The programs are compiled first, so that no story spends its own time on that.
+        // Build first, so that it does not count against any test's timeout.
         programs::compile(&[NODE, NEXT_NODE, OPERATOR, PLUGIN]).await?;
         if !selection.installed {
             install::with_helm(cluster).await?;
@@ -117,7 +115,7 @@ pub async fn run(cluster: &Cluster, selection: &Selection) -> Result<Report> {
                 Ok(()) => report.passed += 1,
                 Err(error) => {
                     eprintln!(
-                        "story {name} failed: {error:#}\nTo play it again: cargo stories {name}"
+                        "test {name} failed: {error:#}\nTo rerun it: cargo e2e {name}"
                     );
                     report.failed.push(format!("{name}: {error:#}"));
                 }
@@ -137,7 +135,7 @@ pub async fn run(cluster: &Cluster, selection: &Selection) -> Result<Report> {
     Ok(report)
 }
 
-/// Returns the selected stories that this cluster allows.
+/// Returns the selected tests that this cluster allows.
 fn chosen(cluster: &Cluster, selection: &Selection) -> Result<Vec<Entry>> {
     let asked = match selection.names.is_empty() {
         true => Asked::WithAll,
@@ -147,7 +145,7 @@ fn chosen(cluster: &Cluster, selection: &Selection) -> Result<Vec<Entry>> {
     entries.retain(|entry| asked == Asked::WithAll || is_named(selection, entry.name));
     if entries.is_empty() {
         let names = selection.names.join(" or ");
-        bail!("no story is called {names}; --list shows all");
+        bail!("no test matches {names}; see --list");
     }
     entries.retain(|entry| usable(*entry, cluster, asked));
     if let Some(seed) = &selection.slice {
@@ -158,7 +156,7 @@ fn chosen(cluster: &Cluster, selection: &Selection) -> Result<Vec<Entry>> {
     Ok(entries)
 }
 
-/// A whole name selects that story alone, even if other names contain it.
+/// An exact name selects only that test, even if other names contain it.
 fn is_named(selection: &Selection, name: &str) -> bool {
     let is_whole = |part: &String| all().iter().any(|entry| entry.name == part);
     let mut parts = selection.names.iter();
@@ -169,25 +167,25 @@ fn usable(entry: Entry, cluster: &Cluster, asked: Asked) -> bool {
     let usable = entry.needs.met_by(cluster.kind, asked);
     if !usable {
         say(&format!(
-            "{}: left out, {}",
+            "{}: skipped, {}",
             entry.name,
             match cluster.kind {
                 Kind::Given => "it needs the local cluster",
-                Kind::Local(_) => "this run did not make the cluster that it would harm",
+                Kind::Local(_) => "it would destroy a cluster that this run did not create",
             }
         ));
     }
     usable
 }
 
-/// What the stories of one run share.
+/// What the tests of one run share.
 struct Run<'a> {
     cluster: &'a Cluster,
     selection: &'a Selection,
     figures: Arc<Figures>,
-    /// Namespaces of earlier stories, which are deleted while the next story begins.
+    /// Namespaces of earlier tests, which are deleted while the next test begins.
     leaving: Mutex<Vec<String>>,
-    /// Whether an earlier story may have left a node off, or the whole cluster down.
+    /// Whether an earlier test may have left a node off, or the whole cluster down.
     is_in_doubt: AtomicBool,
 }
 
@@ -201,7 +199,7 @@ impl Run<'_> {
         }
         let word = if outcome.is_ok() { "ok" } else { "FAILED" };
         say(&format!(
-            "story {:<46} {:>6.1} s  {word}",
+            "test {:<46} {:>6.1} s  {word}",
             entry.name,
             start.elapsed().as_secs_f64()
         ));
@@ -216,7 +214,7 @@ impl Run<'_> {
         if entry.needs.is_quiet() {
             self.all_gone().await?;
         }
-        let namespace = format!("story-{:08x}", fastrand::u32(..));
+        let namespace = format!("e2e-{:08x}", fastrand::u32(..));
         let manifest = format!(
             "{{apiVersion: v1, kind: Namespace, metadata: {{name: {namespace}, labels: \
              {{pod-security.kubernetes.io/enforce: restricted}}}}}}"
@@ -233,7 +231,7 @@ impl Run<'_> {
         let limit = STORY_LIMIT + story.at_rest;
         let outcome = match tokio::time::timeout(limit, (entry.run)(story)).await {
             Ok(outcome) => outcome,
-            Err(_) => Err(anyhow::anyhow!("it did not end in {} s", limit.as_secs())),
+            Err(_) => Err(anyhow::anyhow!("timed out after {} s", limit.as_secs())),
         };
         if outcome.is_err() {
             show(cluster, &namespace).await;
@@ -245,8 +243,8 @@ impl Run<'_> {
         outcome
     }
 
-    /// Deletes a story's namespace, unless the story has done so. Its pods get one second to end, because they serve
-    /// nobody any more.
+    /// Deletes a test's namespace if it still exists. Its pods serve nobody any more, so they get a grace period of one
+    /// second.
     async fn remove(&self, namespace: String) -> Result<()> {
         let cluster = self.cluster;
         let there = ["--ignore-not-found", "--wait=false"];
@@ -259,7 +257,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// An object that holds its namespace back fails the run.
+    /// Waits until those namespaces are gone. An object that blocks deletion fails the run.
     async fn all_gone(&self) -> Result<()> {
         let leaving = self.leaving.lock().expect("nobody panics").clone();
         if leaving.is_empty() {
@@ -268,14 +266,13 @@ impl Run<'_> {
         let mut delete = vec!["delete", "namespace", "--ignore-not-found", KUBECTL_LIMIT];
         delete.extend(leaving.iter().map(String::as_str));
         let gone = self.cluster.kubectl(&delete).await;
-        gone.context("remove the stories' namespaces")?;
+        gone.context("remove the tests' namespaces")?;
         self.leaving.lock().expect("nobody panics").clear();
         Ok(())
     }
 }
 
-/// Prints what a person would look at first after a failed story. An error in doing so does not count against the
-/// story.
+/// Prints diagnostics after a failed test, on a best-effort basis.
 async fn show(cluster: &Cluster, namespace: &str) {
     for what in [
         &[

@@ -1,6 +1,5 @@
-//! Scales from three members to five and back, and drains a node during each change. The drain waits for the
-//! change and then ends by itself. On the way back the leader is one of the members that go. Another story goes
-//! through all sizes and changes its target half-way.
+//! Scaling. One test goes from three members to five and back, removing the leader, while a drain waits for each
+//! change. Another goes through all sizes and changes its target midway.
 
 use super::Story;
 use super::history::History;
@@ -159,13 +158,13 @@ async fn scale_and_drain(
 }
 
 /// Starts `kubectl drain`, which tries again until everything is evicted. The task returns how often it was
-/// refused.
+/// rejected.
 fn drain(
     story: &Story,
     node: &str,
     cluster_id: &str,
 ) -> Result<tokio::task::JoinHandle<Result<usize>>> {
-    // The selector leaves the pods of other stories where they are.
+    // The selector leaves the pods of other tests where they are.
     let selector = format!("--pod-selector={}={cluster_id}", label::CLUSTER_ID);
     let mut command = story.cluster.kubectl_command(&[
         "drain",

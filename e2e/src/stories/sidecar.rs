@@ -1,5 +1,4 @@
-//! Members that run beside an app in the same pod. No crash or change of the app may take a member down or
-//! remove a voter.
+//! Sidecar mode: crashing or updating the app must not restart a member or remove a voter.
 
 use super::Story;
 use super::accounts::refused;
@@ -94,8 +93,7 @@ pub async fn app_crashes_and_changes(story: Story) -> Result<()> {
     rules_count(&store).await
 }
 
-/// Sets the first rules of access, which give each pod a token. The containers must work as before, also those that ask
-/// the store when a pod starts.
+/// Enables access rules, which gives each pod a token. The app and init containers must keep working.
 async fn rules_count(store: &Store) -> Result<()> {
     let account = names::service_account(&store.name);
     let rule = json!({

@@ -1,5 +1,4 @@
-//! Three of five members are lost with their volumes. One of the two that are left had heard nothing for a
-//! while, so the store must go on from the other.
+//! Three of five members are lost with their volumes. One survivor is behind, so recovery must choose the other.
 
 use super::Story;
 use super::made::loaded;
@@ -56,7 +55,7 @@ async fn uid(store: &Store, member: &MemberStatus) -> Result<String> {
     pod.metadata.uid.context("a pod has a UID")
 }
 
-/// Kills a member and deletes its volume and pod at once, as when a rack burns.
+/// Kills a member and deletes its volume and pod at once.
 async fn lose(store: &Store, member: &MemberStatus) -> Result<()> {
     let now = DeleteParams::default().grace_period(0);
     local::kill_pod(&uid(store, member).await?).await?;

@@ -1,5 +1,4 @@
-//! All stories. To add one, write `pub async fn name(story: Story) -> Result<()>` in a file of this folder and list it
-//! here.
+//! The list of e2e tests. To add one, write `pub async fn name(test: TestContext) -> Result<()>` and list it here.
 
 use super::*;
 
@@ -14,10 +13,10 @@ macro_rules! stories {
     };
 }
 
-/// Returns all stories in the order of a run: by what they need from the machine.
+/// Returns all tests in run order.
 pub fn all() -> Vec<Entry> {
     stories! {
-        // The longest story mostly waits, so it begins first and the others run beside it.
+        // The longest test mostly waits, so it starts first and the others run alongside it.
         Product AnyCluster "certificates-and-ca-replaced" => rotation::certificates_and_ca;
         Product AnyCluster "rules" => create::rules;
         Product AnyCluster "create" => create::create;
@@ -97,7 +96,7 @@ pub fn all() -> Vec<Entry> {
         Product QuietCluster "operator-frozen-and-back" => frozen::operator;
 
         Product WholeMachine "kubernetes-lost-and-restored" => restore::kubernetes_lost;
-        // This story leaves a cluster without the product behind, so it runs last.
+        // This test leaves a cluster without the product behind, so it runs last.
         Harness WholeMachine "cluster-killed-up-leaves-nothing" => harness::killed_up_leaves_nothing;
     }
 }

@@ -1,5 +1,5 @@
-//! Somebody tidies up what the operator has made for a store: the ConfigMap with the CA and the Secrets. All of it comes
-//! back, even the CA's key, and clients notice nothing.
+//! The operator's Secrets and CA ConfigMap are deleted. All are recreated, including the CA key, and clients notice
+//! nothing.
 
 use super::Story;
 use super::made::loaded;

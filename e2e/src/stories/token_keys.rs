@@ -1,5 +1,5 @@
-//! A store with rules of access loses what it knows its callers by: the Secret with their tokens, the API server's key,
-//! and the right to read that key.
+//! Authentication survives losing the Secret with static tokens, a rotation of the API server's signing key, and losing
+//! permission to read that key.
 
 use super::Story;
 use super::accounts::{audience, claim, refused, rule, token_file};
@@ -19,7 +19,7 @@ use tokio::time::timeout;
 
 const SECRET: &str = "callers";
 const TOKEN: &str = "on-call=an-example-that-is-longer-than-32-characters";
-/// The right to read the issuer and the keys of tokens.
+/// Grants access to the token issuer and its keys.
 const BINDING: &str = "system:service-account-issuer-discovery";
 const ASK_AGAIN: Duration = Duration::from_millis(500);
 
@@ -77,7 +77,7 @@ pub async fn replaced(story: Story) -> Result<()> {
     story.kubectl(&create).await?;
     let forbid = ["delete", "clusterrolebinding", BINDING];
     story.cluster.kubectl(&forbid).await?;
-    // Nobody can tell which key has leaked, so callers with the earlier one are not locked out.
+    // The new keys cannot be fetched, so callers with the old key must not be locked out.
     let forbidden = async {
         store.patch(r#"{"access": {"revoked": "leaked"}}"#).await?;
         told(&store, Reason::KeysUnread, BINDING).await?;
@@ -107,7 +107,7 @@ async fn told(store: &Store, reason: Reason, what: &str) -> Result<()> {
     Ok(())
 }
 
-/// Waits until a claim is answered, or refused for this reason.
+/// Waits until a claim succeeds, or is rejected with this reason.
 async fn answers(client: &TaskStoreClient, refusal: Option<&str>) -> Result<()> {
     let mut last = None;
     let answered = async {
@@ -121,5 +121,5 @@ async fn answers(client: &TaskStoreClient, refusal: Option<&str>) -> Result<()> 
         }
     };
     let answered = timeout(READY_LIMIT, answered).await;
-    answered.with_context(|| format!("{refusal:?} was expected, and {last:?} is the answer"))
+    answered.with_context(|| format!("expected {refusal:?}, got {last:?}"))
 }

@@ -1,5 +1,4 @@
-//! Checks which members were up at each write of a store's objects: how many were down at once, and whether the
-//! voters had a quorum.
+//! Checks a recorded history for availability: how many members were down at once, and whether quorum held.
 
 use super::history::History;
 use crate::store::is_ready;
@@ -8,10 +7,8 @@ use crds::names::{self, annotation};
 use k8s_openapi::api::core::v1::Pod;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Which members are up. A member is down until its container is Ready for the first time, and when its
-/// container is gone or its pod is being deleted. In between it counts as up while it runs, because after a
-/// restart in the same pod the kubelet takes Ready back for a moment, until the startup probe has run for the
-/// new container as well.
+/// A member is up from its container's first readiness until the container exits or its pod is deleted. Later readiness
+/// is ignored, because after an in-place restart the kubelet briefly withdraws it until the startup probe has run.
 #[derive(Default)]
 struct Members {
     was_ready: BTreeSet<String>,
@@ -63,8 +60,8 @@ enum Write {
     Voters(Vec<String>),
 }
 
-/// Checks that the voters, once they had a quorum, had one after every write. One or two voters have none to
-/// spare, so they are not checked.
+/// Checks that quorum, once reached, held after every write. Fewer than three voters tolerate no failure, so they are
+/// not checked.
 pub fn always_quorate(history: &History) -> Result<()> {
     let pods = history.pods.all().into_iter();
     let pods = pods.map(|(at, pod)| (at, Write::Pod(Box::new(pod))));

@@ -1,5 +1,5 @@
-//! Moves a store to the next version under load, and back again. Members of both versions serve together. An
-//! image that is too old for the store's feature level stops at the first member.
+//! Upgrades a cluster under load, with mixed versions serving together. A downgrade below the feature level must stop
+//! at the first member.
 
 use super::Story;
 use super::accounts::claim;
@@ -15,8 +15,8 @@ use crds::{ConditionType, Reason, TaskStoreCluster};
 use std::time::Instant;
 use taskstore_api::Pem;
 
-/// The feature level rises only after the last member has the new image. It then stops the older image, and the
-/// newer one goes on from there.
+/// The feature level increases only after the last member is upgraded. The old image then fails, and the new one
+/// recovers.
 pub async fn next_and_back(story: Story) -> Result<()> {
     let next = images::next_version().await?;
     story.cluster.load(&next.archive).await?;
@@ -31,7 +31,7 @@ pub async fn next_and_back(story: Story) -> Result<()> {
     store
         .until("a higher feature level", READY_LIMIT, has_risen)
         .await?;
-    // A store without rules is open at each level, and neither these callers nor the load have tokens.
+    // Without access rules, no feature level requires a token.
     let ca = Pem::Text(store.ca_pem().await?);
     for client in store.client_of_each(&ca).await? {
         client.claim(claim(0)).await?;
@@ -47,7 +47,7 @@ pub async fn next_and_back(story: Story) -> Result<()> {
     let clusters = seen.history.clusters.all();
     ensure!(
         !clusters.iter().any(|(_, cluster)| is_early(cluster)),
-        "the feature level rose before the last member had its turn"
+        "the feature level rose before the last member was upgraded"
     );
 
     let history = History::start(&store).await?;
@@ -72,7 +72,7 @@ pub async fn next_and_back(story: Story) -> Result<()> {
     ensure!(
         healths.contains(&Health::TooOld)
             && members.iter().all(|member| member.lost_since.is_none()),
-        "a member counts as lost, or no member as too old: {members:?}"
+        "a member is marked lost, or none is marked too old: {members:?}"
     );
 
     let start = Instant::now();
@@ -83,7 +83,7 @@ pub async fn next_and_back(story: Story) -> Result<()> {
     let after = store.get().await?;
     ensure!(
         volumes(&after) == volumes(&before) && has_risen(&after),
-        "members, volumes or the feature level are others: {:?}",
+        "members, volumes or the feature level changed: {:?}",
         after.status
     );
     let down = most_down(&history, 3);

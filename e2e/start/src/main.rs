@@ -1,6 +1,6 @@
-//! Starts the harness for a command that also needs the product's programs. Cargo compiles only the program that it
-//! runs, and two builds after each other leave a core idle. So this program, which compiles in a second, starts one
-//! build of them all, and runs the harness as soon as that is ready.
+//! Starts the harness for a command that also needs the product's binaries. `cargo run` builds only what it runs, and
+//! two sequential builds leave a core idle. This launcher compiles in a second, starts one build of everything, and
+//! runs the harness as soon as it is ready.
 
 use std::env;
 use std::io::{BufRead, BufReader, Result};
@@ -26,7 +26,7 @@ fn main() -> Result<ExitCode> {
     let ready = format!("/{HARNESS}\"");
     while let Some(line) = messages.next().transpose()? {
         if line.contains("\"executable\":\"") && line.contains(&ready) {
-            // The build goes on, and must not wait for a reader.
+            // The build continues, and must not block on a full pipe.
             std::thread::spawn(move || messages.for_each(drop));
             return harness();
         }
@@ -37,7 +37,7 @@ fn main() -> Result<ExitCode> {
 
 fn harness() -> Result<ExitCode> {
     let mut harness = Command::new(env::current_exe()?.with_file_name(HARNESS));
-    // Cargo has set this variable to the folder of this crate, but the harness expects its own.
+    // Cargo has set this variable to the directory of this crate, but the harness expects its own.
     if let Some(own) = env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from) {
         harness.env("CARGO_MANIFEST_DIR", own.parent().unwrap_or(&own));
     }

@@ -1,14 +1,14 @@
-//! How many trials a random test runs, and from which seed.
+//! Seeds and iteration counts for randomized tests.
 //!
-//! A test runs a sample by default, from a new seed each time: many short runs cover more than one long run.
-//! `TASKSTORE_TRIALS=all` runs as many trials as before a release. `TASKSTORE_SEED` repeats a run. A text that is no
-//! number is hashed, so that a commit's hash can choose the sample of all tests.
+//! By default a test runs a sample with a fresh seed, because many short runs cover more than one long run.
+//! `TASKSTORE_TRIALS=all` runs the full count, as before a release. `TASKSTORE_SEED` reproduces a run. A seed that is
+//! not a number is hashed, so a commit hash works too.
 
 const SEED: &str = "TASKSTORE_SEED";
 const TRIALS: &str = "TASKSTORE_TRIALS";
 
-/// Returns the seed of this run, and prints the command that repeats it. `test` names the test as `cargo test` does:
-/// `--test log_faults`. A test may count up from the seed without an overflow.
+/// Returns this run's seed, and prints the command that reproduces it. `test` is the selector for `cargo test`, such as
+/// `--test log_faults`. The seed leaves room to count up without overflow.
 pub fn seed(test: &str) -> u64 {
     let given = std::env::var(SEED).ok();
     let seed = given.map_or_else(|| fastrand::u64(..), |text| from_text(&text)) >> 1;
@@ -24,12 +24,12 @@ pub fn seed(test: &str) -> u64 {
     seed
 }
 
-/// Returns how many trials to run: a sample, or all of them.
+/// Returns the number of iterations for this run.
 pub fn count<N>(sample: N, all: N) -> N {
     if is_all() { all } else { sample }
 }
 
-/// Returns the numbers below `end`, or for a sample every `one_in`-th of them from a random start.
+/// Returns `0..end`, or in a sampled run every `one_in`-th number from a random offset.
 pub fn some(
     rng: &mut fastrand::Rng,
     end: usize,
@@ -39,12 +39,12 @@ pub fn some(
     (rng.usize(..step)..end).step_by(step)
 }
 
-/// Returns whether all trials run, and not a sample.
+/// Whether this is a full run instead of a sample.
 pub fn is_all() -> bool {
     std::env::var(TRIALS).is_ok_and(|trials| trials == "all")
 }
 
-/// Reads a number, or hashes any other text with FNV-1a, which is the same in every version of the compiler.
+/// Parses a number, or hashes the text with FNV-1a, which is stable across compiler versions.
 fn from_text(text: &str) -> u64 {
     text.parse().unwrap_or_else(|_| {
         text.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {

@@ -1,4 +1,4 @@
-# Logs only what programs in pods request, because nodes and the control plane send requests all the time.
+# Logs only what binaries in pods request, because nodes and the control plane send requests all the time.
 apiVersion: audit.k8s.io/v1
 kind: Policy
 omitStages: [RequestReceived, ResponseStarted]

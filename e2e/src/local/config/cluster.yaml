@@ -1,4 +1,4 @@
-# Objects that the cluster holds from the start: the rights of its own components, storage classes, a rule for volumes.
+# The cluster's initial objects: RBAC for its components, storage classes, and an admission policy for volumes.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: { name: "system:coredns" }
@@ -39,7 +39,7 @@ metadata: { name: "system:local-provisioner" }
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: "system:local-provisioner" }
 subjects: [{ apiGroup: rbac.authorization.k8s.io, kind: User, name: "system:local-provisioner" }]
 ---
-# Volumes are folders on the machine's disk, with the speed and the size of that disk.
+# Volumes are directories on the machine's disk, with the speed and the size of that disk.
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata:
@@ -59,7 +59,7 @@ parameters: { sized: "true" }
 volumeBindingMode: WaitForFirstConsumer
 allowVolumeExpansion: true
 ---
-# Volumes are folders that cannot grow.
+# Volumes are directories that cannot grow.
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata: { name: local-fixed }
@@ -67,8 +67,8 @@ provisioner: taskstore.dev/local
 volumeBindingMode: WaitForFirstConsumer
 allowVolumeExpansion: false
 ---
-# Kubernetes gives a volume without a claimRef to any claim that fits, also to that of another story. With this rule, a
-# story that frees a volume for all fails each time, and not only when another one needs a volume just then.
+# Kubernetes binds a volume without a claimRef to any matching PVC, even another test's. This policy makes a test that
+# releases a volume that way fail every time, instead of flaking.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata: { name: volumes-name-their-claim }

@@ -1,4 +1,4 @@
-# The first process of the S3 server. It has a network of its own, and its buckets are folders on the machine.
+# The first process of the S3 server. It has a network of its own, and its buckets are directories on the machine.
 . "$STATE/config/supervise.sh"
 PKI=$STATE/pki
 export ROOT_ACCESS_KEY_ID=$ACCESS_KEY_ID

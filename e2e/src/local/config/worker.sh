@@ -5,7 +5,7 @@
 hostname "$NODE"
 
 # The node has its own /var/lib, /var/log and /run. So daemons keep their default paths, and no kubelet cleans
-# up the pod logs of another node. The cluster's folder is bound first, because the next mount hides it.
+# up the pod logs of another node. The cluster's directory is bound first, because the next mount hides it.
 mkdir -p "$HOME_FOLDER/var-lib/"{kubelet,containerd,cni,taskstore-local} "$HOME_FOLDER/var-log"
 mount --bind "$HOME_FOLDER/var-log" /var/log
 mount --rbind "$STATE" "$HOME_FOLDER/var-lib/taskstore-local"
