@@ -192,8 +192,7 @@ impl TaskStoreBackupStatus {
                 (Course::UnderWay, Reason::Verifying, words)
             }
             BackupPhase::Completed if self.is_found() => {
-                let words =
-                    "adopted the backup that an earlier object of this name created";
+                let words = "adopted the backup that an earlier object of this name created";
                 (Course::Done, Reason::FoundInBucket, words)
             }
             BackupPhase::Completed => {

@@ -78,7 +78,8 @@ fn fields(prefix: &str, parent: &Value, page: &mut String) {
 
 fn type_of(node: &Value) -> String {
     if node["enum"].is_array() {
-        let values = items(&node["enum"]).filter_map(|value| Some(format!("`{}`", value.as_str()?)));
+        let values =
+            items(&node["enum"]).filter_map(|value| Some(format!("`{}`", value.as_str()?)));
         return values.collect::<Vec<_>>().join(", ");
     }
     match node["type"].as_str() {

@@ -257,7 +257,10 @@ impl TaskStoreRestoreStatus {
                 Reason::Starting,
                 "the cluster is starting with the restored data",
             ),
-            RestorePhase::Completed => (Reason::Completed, "the cluster is serving the restored data"),
+            RestorePhase::Completed => (
+                Reason::Completed,
+                "the cluster is serving the restored data",
+            ),
             RestorePhase::Failed => (Reason::Failed, "the restore failed"),
         };
         let course = match self.phase {

@@ -189,7 +189,10 @@ fn every_setting_says_its_default_and_whether_it_may_change() {
         let is_setting = is_own(path) && path.starts_with(".spec.") && !path.contains("[]");
         if is_setting && node["properties"].is_null() {
             let words = node["description"].as_str().unwrap_or_default();
-            for either in [&["Defaults to", "Optional.", "Required"][..], &["Mutable", "Immutable"]] {
+            for either in [
+                &["Defaults to", "Optional.", "Required"][..],
+                &["Mutable", "Immutable"],
+            ] {
                 assert!(
                     either.iter().any(|word| words.contains(word)),
                     "{path} does not say {either:?}: {words}"

@@ -593,7 +593,11 @@ fn amounts() -> Vec<Case> {
         cpu("CPU as an integer", json!(1), Accepted),
         cpu("fractional CPU", json!(0.5), Accepted),
         cpu("fractional CPU as a string", json!("0.5"), Accepted),
-        cpu("fractional CPU without a leading zero", json!(".5"), Accepted),
+        cpu(
+            "fractional CPU without a leading zero",
+            json!(".5"),
+            Accepted,
+        ),
         cpu("CPU in millicores", json!("500m"), Accepted),
         cpu("CPU in nanocores", json!("+1500000000n"), Accepted),
         cpu("CPU with an exponent", json!("5e-1"), Accepted),
@@ -820,16 +824,8 @@ fn backups() -> Vec<Case> {
         with("a schedule at 25 o'clock", at("0 25 * * *"), schedule),
         with("a schedule in the 60th minute", at("60 3 * * *"), schedule),
         with("a schedule in a 13th month", at("0 3 1 13 *"), schedule),
-        with(
-            "an unknown day of the week",
-            at("0 3 * * MOON"),
-            schedule,
-        ),
-        with(
-            "a hashed cron field",
-            at("H 3 * * *"),
-            schedule,
-        ),
+        with("an unknown day of the week", at("0 3 * * MOON"), schedule),
+        with("a hashed cron field", at("H 3 * * *"), schedule),
         with("a schedule over midnight", at("0 22-6 * * *"), schedule),
         with(
             "a schedule each hour of the night",
@@ -841,11 +837,7 @@ fn backups() -> Vec<Case> {
             at("*/15 0-6/2 L JAN,jul MON-FRI"),
             Accepted,
         ),
-        with(
-            "a schedule with extra spaces",
-            at(" 0  3 * * * "),
-            Accepted,
-        ),
+        with("a schedule with extra spaces", at(" 0  3 * * * "), Accepted),
         with(
             "a schedule on the 30th of February",
             at("0 3 30 2 *"),
@@ -854,11 +846,7 @@ fn backups() -> Vec<Case> {
                 message: "the date must exist",
             },
         ),
-        with(
-            "a malformed time zone",
-            json!({"timeZone": "UTC; 1"}),
-            zone,
-        ),
+        with("a malformed time zone", json!({"timeZone": "UTC; 1"}), zone),
         with(
             "a time zone on Mars",
             json!({"timeZone": "Mars/Base"}),
@@ -879,7 +867,11 @@ fn backups() -> Vec<Case> {
             json!({"drillEvery": "30s"}),
             refused("spec.backup.drillEvery", "from 1m to 8760h"),
         ),
-        with("weekly restore tests", json!({"drillEvery": "168h"}), Accepted),
+        with(
+            "weekly restore tests",
+            json!({"drillEvery": "168h"}),
+            Accepted,
+        ),
         with("no backup kept", json!({"keep": {"count": 0}}), count),
         with(
             "retention above the maximum",

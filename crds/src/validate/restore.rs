@@ -96,13 +96,7 @@ pub fn cases() -> Vec<Case> {
     let both = json!({"name": "demo", "spec": {}, "inPlace": {"identity": identity}});
     vec![
         case("a new cluster", &from, json!({}), &new, Accepted),
-        case(
-            "an in-place restore",
-            &from,
-            json!({}),
-            &back,
-            Accepted,
-        ),
+        case("an in-place restore", &from, json!({}), &back, Accepted),
         case(
             "a bucket alone",
             &json!({"bucket": bucket}),
@@ -115,10 +109,7 @@ pub fn cases() -> Vec<Case> {
             &json!({"bucket": folder("file:///data")}),
             json!({}),
             &new,
-            refused(
-                "spec.source.bucket.destination.url",
-                "file:///backups/path",
-            ),
+            refused("spec.source.bucket.destination.url", "file:///backups/path"),
         ),
         case(
             "a directory without a volume",

@@ -66,8 +66,7 @@ pub fn violations(cluster: &TaskStoreCluster) -> Vec<Violation> {
     own_volumes.extend(cluster.spec.access.as_ref().map(|_| TOKENS_VOLUME));
     found.extend(volumes(&pod, &own_volumes));
     if pod.containers.is_empty() {
-        let words =
-            "must have at least one container; omit spec.template to disable sidecar mode";
+        let words = "must have at least one container; omit spec.template to disable sidecar mode";
         found.push(violation("containers", words));
     }
     for (path, container) in containers(&pod) {
@@ -226,8 +225,7 @@ fn containers(pod: &PodSpec) -> impl Iterator<Item = (String, &Container)> {
 fn of_container(path: &str, container: &Container, own_volumes: &[&str]) -> Vec<Violation> {
     let mut found = Vec::new();
     if container.name == MEMBER_CONTAINER {
-        let words =
-            format!("must not be {MEMBER_CONTAINER}: that container name is reserved");
+        let words = format!("must not be {MEMBER_CONTAINER}: that container name is reserved");
         found.push(violation(format!("{path}.name"), words));
     }
     let policy = container.restart_policy.as_deref();
