@@ -1,10 +1,11 @@
 //! Third-party tools at pinned versions, built or downloaded once and then cached.
 
 use crate::cache::{self, Key};
+use crate::cluster::kubernetes;
 use crate::process::{find, output, program};
 use crate::programs::workspace;
 use crate::progress::step;
-use crate::{host, kubernetes, python};
+use crate::{host, python};
 use anyhow::{Result, bail};
 use std::path::PathBuf;
 

@@ -88,13 +88,9 @@ fn is_debian() -> bool {
 async fn install(missing: &[&str]) -> Result<()> {
     let list = missing.join(" ");
     if !is_debian() {
-        bail!(
-            "missing packages (Debian names): {list}\nInstall them and try again"
-        );
+        bail!("missing packages (Debian names): {list}\nInstall them and try again");
     }
-    say(&format!(
-        "Installing missing Debian packages: {list}"
-    ));
+    say(&format!("Installing missing Debian packages: {list}"));
     update().await?;
     let mut install = program(
         "apt-get",

@@ -2,10 +2,10 @@
 
 use anyhow::Result;
 use clap::{Parser, Subcommand};
+use e2e::cluster::{Cluster, install, local};
 use e2e::progress::say;
-use e2e::{
-    alone, artifacts, cluster::Cluster, demo, install, local, manifest, peers, stories, verify,
-};
+use e2e::release::{artifacts, manifest};
+use e2e::{demo, operator_only, peers, tests, verify};
 use std::process::ExitCode;
 
 #[derive(Parser)]
@@ -33,7 +33,7 @@ enum Command {
     /// Run the demo: process the Debian package index while killing the leader and the operator
     Demo(demo::Settings),
     /// Test the operator against a real API server: crash recovery, and load with many clusters
-    Operator(alone::Selection),
+    Operator(operator_only::Selection),
     /// Build and push both images, and print the install command
     Images(artifacts::Images),
     /// Regenerate `charts/install.yaml` from both charts
@@ -41,7 +41,7 @@ enum Command {
     /// The speed of the store beside that of Redis with two replicas.
     Peers(peers::Settings),
     /// Run end-to-end tests on Kubernetes
-    Stories(stories::Selection),
+    Stories(tests::Selection),
     /// Run all checks and tests, or the named ones
     Verify(verify::Selection),
 }
@@ -96,11 +96,13 @@ async fn run(command: Command) -> Result<ExitCode> {
         }
         Command::Cluster(command) => cluster(command).await.map(|()| ExitCode::SUCCESS),
         Command::Demo(settings) => demo::main(&settings).await,
-        Command::Operator(selection) => alone::main(&selection).await.map(|()| ExitCode::SUCCESS),
+        Command::Operator(selection) => operator_only::main(&selection)
+            .await
+            .map(|()| ExitCode::SUCCESS),
         Command::Images(settings) => artifacts::push(&settings).await.map(|()| ExitCode::SUCCESS),
         Command::Manifest => manifest::write().await.map(|()| ExitCode::SUCCESS),
         Command::Peers(settings) => peers::main(&settings).await.map(|()| ExitCode::SUCCESS),
-        Command::Stories(selection) => stories::main(&selection).await,
+        Command::Stories(selection) => tests::main(&selection).await,
         Command::Verify(selection) => verify::main(&selection).await,
     }
 }

@@ -4,7 +4,8 @@
 use crate::docs::{Place, rewritten, script};
 use crate::process::{output, program, search_path};
 use crate::programs::{NODE, compile, workspace};
-use crate::{binaries, charts, host};
+use crate::release::charts;
+use crate::{binaries, host};
 use anyhow::{Context, Result, anyhow};
 use std::ffi::OsString;
 use std::fs;

@@ -1,11 +1,12 @@
 //! `cargo verify`: runs all checks in order, or the named ones, and prints a summary.
 
+use crate::cluster::local::{self, Found};
 use crate::cluster::{Cluster, Kind};
-use crate::local::{self, Found};
 use crate::process::{output, program};
 use crate::programs::{Build, NODE, OPERATOR, cargo, workspace};
 use crate::progress::say;
-use crate::{alone, binaries, charts, images, manifest, page, python, stories};
+use crate::release::{charts, images, manifest};
+use crate::{binaries, operator_only, page, python, tests};
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use futures::future::BoxFuture;
@@ -221,12 +222,12 @@ async fn before_api_server() -> Result<()> {
     let arguments = ["--clusters", "20", "--story", "create-3"]
         .map(String::from)
         .to_vec();
-    alone::main(&alone::Selection { arguments }).await
+    operator_only::main(&operator_only::Selection { arguments }).await
 }
 
 /// Runs the e2e tests, and deletes the cluster afterwards if this run created it.
 async fn play(extent: Extent) -> Result<()> {
-    let selection = stories::Selection {
+    let selection = tests::Selection {
         names: Vec::new(),
         slice: match extent {
             Extent::All => None,
@@ -242,7 +243,7 @@ async fn play(extent: Extent) -> Result<()> {
         list: false,
     };
     let cluster = Cluster::open(selection.kubeconfig.as_deref()).await?;
-    let report = stories::run(&cluster, &selection).await;
+    let report = tests::run(&cluster, &selection).await;
     if cluster.kind == Kind::Local(Found::Made) {
         local::down(local::Buckets::Go)
             .await

@@ -1,6 +1,6 @@
 //! The chart check rejects what the API server rejects.
 
-use e2e::charts::read;
+use e2e::release::charts::read;
 
 #[test]
 fn objects_are_read_as_strictly_as_by_the_api_server() {

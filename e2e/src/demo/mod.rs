@@ -10,12 +10,12 @@ mod index;
 mod report;
 mod work;
 
+use crate::cluster::store::{self, KUBECTL_LIMIT, READY_LIMIT, Store};
 use crate::cluster::{Cluster, Kind};
+use crate::cluster::{install, local};
 use crate::process;
 use crate::programs::{self, NODE, OPERATOR, workspace};
 use crate::progress::{say, spent, step, where_time_went};
-use crate::store::{self, KUBECTL_LIMIT, READY_LIMIT, Store};
-use crate::{install, local};
 use anyhow::{Result, bail};
 use clap::Args;
 use load::ledger::Ledger;

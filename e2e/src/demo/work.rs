@@ -71,8 +71,7 @@ impl Job for Packages {
     fn result(&self, task: &v1::Task) -> bytes::Bytes {
         let finding = index::read(&String::from_utf8_lossy(&task.payload));
         let json = serde_json::to_vec(&finding);
-        json.expect("a finding is serializable")
-            .into()
+        json.expect("a finding is serializable").into()
     }
 }
 

@@ -1,0 +1,27 @@
+//! `cargo operator`: tests the operator against a real API server without kubelets, using `operator/examples/real`.
+
+use crate::cluster::kubernetes;
+use crate::programs::{self, OPERATOR};
+use anyhow::{Context, Result, ensure};
+use std::path::Path;
+
+#[derive(clap::Args, Debug, Default)]
+pub struct Selection {
+    /// `crashes`, `figures` or both; `--clusters 1000`; `--jobs 8`
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+    pub arguments: Vec<String>,
+}
+
+pub async fn main(selection: &Selection) -> Result<()> {
+    let kubernetes = kubernetes::components().await?;
+    let operator = programs::compile(&[OPERATOR]).await?.join(OPERATOR);
+    let program = programs::example("real").await?;
+    let path = |option: &str, path: &Path| format!("--{option}={}", path.display());
+    let mut run = tokio::process::Command::new(program);
+    run.arg(path("kubernetes", &kubernetes))
+        .arg(path("operator", &operator))
+        .args(&selection.arguments);
+    let ended = run.status().await.context("start the operator tests")?;
+    ensure!(ended.success(), "the operator tests failed");
+    Ok(())
+}

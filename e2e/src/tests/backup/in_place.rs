@@ -1,0 +1,240 @@
+//! In-place restores: a point-in-time restore under load that undoes a mistake and retains the previous state, and a
+//! restore after losing all volumes.
+
+use super::restore::{
+    APART, EARLY, LATE, check_moment, check_until, ended_well, kept, ordered, place, shipped,
+    shipped_past,
+};
+use super::s3::by_hand;
+use crate::cluster::bucket;
+use crate::cluster::store::{KUBECTL_LIMIT, READY_LIMIT, Store};
+use crate::tests::Story;
+use crate::tests::recovery::quorum_loss::{HELD_NAMESPACE, check_held, create, hold};
+use crate::tests::support::fixtures::small;
+use crate::tests::support::load::Load;
+use crate::tests::support::offline;
+use anyhow::{Context, Result, ensure};
+use crds::backup::BackupPhase;
+use crds::restore::RestorePhase;
+use crds::status::{Identity, MemberStatus};
+use crds::{TaskStoreBackup, TaskStoreRestoreStatus};
+use jiff::Timestamp;
+use kube::api::{Api, ListParams};
+use std::time::Instant;
+use taskstore_api::{TaskStoreClient, v1};
+
+pub async fn gone_back(story: Story) -> Result<()> {
+    bucket::make().await?;
+    bucket::secret(&story.cluster, &story.namespace).await?;
+    let store = Store::open(&story.cluster, &story.namespace, "store").await?;
+    story.apply(&small(&store.name, 3)).await?;
+    store.ready(3, READY_LIMIT).await?;
+    let policy = format!("{{\"backup\": {{\"destination\": {}}}}}", place(&story)?);
+    store.patch(&policy).await?;
+    store.healed(3, READY_LIMIT).await?;
+    let load = Load::start(&store, "before").await?;
+    load.goes_on(50).await?;
+    by_hand(&store, "first").await?;
+    load.goes_on(50).await?;
+    by_hand(&store, "second").await?;
+    let ledger = load.finish().await?;
+    // This load spans the restore point, and runs until the cluster is healthy again.
+    let load = Load::start(&store, "meanwhile").await?;
+    load.goes_on(50).await?;
+    let client = store.client().await?.with_deadline(READY_LIMIT);
+    create(&client, EARLY).await?;
+    let held = hold(&client).await?;
+    tokio::time::sleep(APART).await;
+    let good = Timestamp::now();
+    tokio::time::sleep(APART).await;
+    settle_early(&client).await?;
+    create(&client, LATE).await?;
+    let was = shipped_past(&store, good).await?;
+    offline::compares(&story, &was).await?;
+    let old = store.healed(3, READY_LIMIT).await?;
+    let old = old.status.context("no status")?.members;
+
+    refused(&story, &was, good).await?;
+    load.goes_on(20).await?;
+    load.take_gap_ms();
+    let start = Instant::now();
+    let status = go_back(&story, "back", &was, was.incarnation, good).await?;
+    let restored = ended_well(&status)?;
+    load.goes_on(20).await?;
+    let gap_seconds = load.take_gap_ms() / 1e3;
+    story.figures.add("in_place_write_gap_seconds", gap_seconds);
+    let whole = store.ready(3, READY_LIMIT).await?;
+    let seconds = start.elapsed().as_secs_f64();
+    story.figures.add("in_place_whole_seconds", seconds);
+    let meanwhile = load.stop().await;
+
+    let is = whole.status.and_then(|status| status.identity);
+    let is = is.context("no identity")?;
+    ensure!(
+        is.cluster_id == was.cluster_id && is.incarnation > was.incarnation,
+        "the identity was {was:?} and after the restore is {is:?}"
+    );
+    let client = store.client().await?.with_deadline(READY_LIMIT);
+    ledger.check(&client).await.context("after the restore")?;
+    let second = Timestamp::from_second(good.as_second())?;
+    let kept = meanwhile.check_until(&client, second).await;
+    kept.context("the load that ran in that second")?;
+    check_moment(&client, &good).await?;
+    check_held(&client, &held).await?;
+    is_kept(&store, &old).await?;
+    offline::agrees(&story, &was, &restored).await?;
+    story
+        .kubectl(&["delete", "taskstorerestore", "back"])
+        .await?;
+    let again = go_back(&story, "back", &was, was.incarnation, good).await?;
+    ensure!(
+        ended_well(&again)? == restored
+            && store.get().await?.status.and_then(|now| now.identity) == Some(is),
+        "the restore was applied again and ended as {again:?}"
+    );
+    let after = Load::start(&store, "after").await?;
+    after.goes_on(50).await?;
+    // The new incarnation backs up into its own directory, leaving the source's untouched.
+    let (_, backup) = by_hand(&store, "after").await?;
+    offline::restores(&story, "after", &backup).await?;
+    after.finish().await.map(drop)
+}
+
+/// Deletes all pods and volumes under load, leaving only the custom resources and the bucket.
+pub async fn volumes_lost(story: Story) -> Result<()> {
+    let (store, load) = kept(&story).await?;
+    by_hand(&store, "second").await?;
+    let client = store.client().await?.with_deadline(READY_LIMIT);
+    let held = hold(&client).await?;
+    let was = shipped(&store, &client).await?;
+    load.goes_on(100).await?;
+
+    let old = store.get().await?.status.context("no status")?.members;
+    for what in ["persistentvolumeclaims", "pods"] {
+        let delete = ["delete", what, "--all", "--wait=false"];
+        story.kubectl(&delete).await?;
+    }
+    for member in &old {
+        let volume = format!("persistentvolumeclaim/{}", member.pod);
+        let gone = ["wait", "--for=delete", &volume, KUBECTL_LIMIT];
+        story.kubectl(&gone).await?;
+    }
+    let ledger = load.stop().await;
+    let start = Instant::now();
+    // No safety backup, because a cluster without quorum cannot take one.
+    let order = order(&story, "back", &was, &was, false)?;
+    let status = ordered(&story, "back", &order).await?;
+    let restored = ended_well(&status)?;
+    store.ready(3, READY_LIMIT).await?;
+    let seconds = start.elapsed().as_secs_f64();
+    story.figures.add("volumes_lost_whole_seconds", seconds);
+
+    let client = store.client().await?.with_deadline(READY_LIMIT);
+    check_until(&story, "volumes_lost", &ledger, &client, &restored).await?;
+    check_held(&client, &held).await?;
+    offline::agrees(&story, &was, &restored).await?;
+    offline::compares(&story, &was).await?;
+    let after = Load::start(&store, "after").await?;
+    after.goes_on(50).await?;
+    after.finish().await.map(drop)
+}
+
+/// Settles the early task, by mistake.
+async fn settle_early(client: &TaskStoreClient) -> Result<()> {
+    let claim = v1::ClaimRequest {
+        namespace: HELD_NAMESPACE.to_owned(),
+        queues: vec![EARLY.to_owned()],
+        wait_ms: 30_000,
+        ..v1::ClaimRequest::default()
+    };
+    let claimed = client.claim(claim).await.context("claim")?.tasks;
+    let claimed = claimed.into_iter().next().context("nothing was claimed")?;
+    let complete = v1::CompleteRequest {
+        lease: Some(v1::Lease {
+            namespace: HELD_NAMESPACE.to_owned(),
+            id: claimed.task.context("a claim without its task")?.id,
+            lease_token: claimed.lease_token,
+            ..Default::default()
+        }),
+        ..v1::CompleteRequest::default()
+    };
+    client.complete(complete).await.context("complete")?;
+    Ok(())
+}
+
+/// Restores the cluster in place to `moment`, and returns the final status.
+async fn go_back(
+    story: &Story,
+    name: &str,
+    was: &Identity,
+    confirmed: u16,
+    moment: Timestamp,
+) -> Result<TaskStoreRestoreStatus> {
+    let was_confirmed = Identity {
+        incarnation: confirmed,
+        ..was.clone()
+    };
+    let upto = format!("upto: {{ time: \"{moment:.0}\" }}");
+    let order = order(story, name, was, &was_confirmed, true)?;
+    ordered(story, name, &format!("{order}  {upto}\n")).await
+}
+
+/// Returns the manifest of an in-place restore to the end of the shipped log.
+pub fn order(
+    story: &Story,
+    name: &str,
+    was: &Identity,
+    confirmed: &Identity,
+    safety_backup: bool,
+) -> Result<String> {
+    let place = place(story)?;
+    let lineage = |of: &Identity| {
+        let (id, incarnation) = (&of.cluster_id, of.incarnation);
+        format!("{{ clusterId: {id}, incarnation: {incarnation} }}")
+    };
+    let (source, identity) = (lineage(was), lineage(confirmed));
+    Ok(format!(
+        "apiVersion: taskstore.dev/v1alpha1
+kind: TaskStoreRestore
+metadata: {{ name: {name} }}
+spec:
+  source:
+    bucket: {{ destination: {place}, lineage: {source} }}
+  cluster:
+    name: store
+    inPlace: {{ identity: {identity}, safetyBackup: {safety_backup} }}
+"
+    ))
+}
+
+/// A restore with the wrong identity must fail, and say where to find the right one.
+async fn refused(story: &Story, was: &Identity, moment: Timestamp) -> Result<()> {
+    let status = go_back(story, "mistaken", was, was.incarnation + 1, moment).await?;
+    let message = status.message.clone().unwrap_or_default();
+    ensure!(
+        status.phase == RestorePhase::Failed && message.contains("status.identity"),
+        "the restore ended as {status:?}"
+    );
+    Ok(())
+}
+
+/// Checks that the previous state is kept: on the old volumes, and in the backup that was made right before.
+async fn is_kept(store: &Store, old: &[MemberStatus]) -> Result<()> {
+    for member in old {
+        ensure!(
+            store.is_retired(&member.pod).await?,
+            "the volume of {} is not retired",
+            member.id
+        );
+    }
+    let backups: Api<TaskStoreBackup> = Api::namespaced(store.kube.clone(), &store.namespace);
+    let backups = backups.list(&ListParams::default()).await?.items;
+    let is_before = |backup: &TaskStoreBackup| {
+        let name = backup.metadata.name.as_deref().unwrap_or_default();
+        let status = backup.status.as_ref();
+        name.contains("-before-")
+            && status.is_some_and(|status| status.phase == BackupPhase::Completed)
+    };
+    ensure!(backups.iter().any(is_before), "the store was not backed up");
+    Ok(())
+}

@@ -1,0 +1,8 @@
+//! Backups and restores.
+
+pub mod destination_check;
+pub mod in_place;
+pub mod in_place_partition;
+pub mod restore;
+pub mod s3;
+pub mod volume;

@@ -1,0 +1,405 @@
+//! Disaster recovery from an encrypted bucket, after everything else is lost under load. One cluster is restored to the
+//! last second, and another to an earlier log index.
+
+use super::s3::by_hand;
+use crate::cluster::local::{self, Buckets, Found};
+use crate::cluster::store::{KUBECTL_LIMIT, READY_LIMIT, Store};
+use crate::cluster::{bucket, install};
+use crate::tests::Story;
+use crate::tests::recovery::quorum_loss::{check_held, create, hold};
+use crate::tests::support::fixtures::loaded;
+use crate::tests::support::load::{Ledger, Load};
+use crate::tests::support::offline;
+use anyhow::{Context, Result, ensure};
+use crds::conditions::is_true;
+use crds::restore::RestorePhase;
+use crds::status::{Identity, Restored};
+use crds::{
+    ConditionType, TaskStoreBackupStatus, TaskStoreCluster, TaskStoreRestore,
+    TaskStoreRestoreStatus,
+};
+use jiff::Timestamp;
+use kube::api::Api;
+use kube::runtime::wait::await_condition;
+use std::fmt::Display;
+use std::time::{Duration, Instant};
+use taskstore_api::{TaskStoreClient, v1};
+use tokio::time::timeout;
+
+/// Two moments this far apart fall into different seconds, also by the store's clock.
+pub const APART: Duration = Duration::from_millis(1_500);
+pub const EARLY: &str = "early";
+pub const LATE: &str = "late";
+
+pub async fn namespace_lost(story: Story) -> Result<()> {
+    let (store, load) = kept(&story).await?;
+    drilled(&store).await?;
+    let client = store.client().await?.with_deadline(READY_LIMIT);
+    create(&client, EARLY).await?;
+    let (_, second) = by_hand(&store, "second").await?;
+    create(&client, LATE).await?;
+    let held = hold(&client).await?;
+    let was = shipped(&store, &client).await?;
+    load.goes_on(100).await?;
+
+    let delete = ["delete", "namespace", &story.namespace, KUBECTL_LIMIT];
+    story.cluster.kubectl(&delete).await?;
+    let ledger = load.stop().await;
+    back(&story, "namespace_lost", &was, &ledger, &held).await?;
+
+    replayed(&story, &was, &ledger, &second).await?;
+    refused(&story, &was).await
+}
+
+/// Checks that the first backup plus the log reproduces the second backup exactly.
+async fn replayed(
+    story: &Story,
+    was: &Identity,
+    ledger: &Ledger,
+    second: &TaskStoreBackupStatus,
+) -> Result<()> {
+    let end = second.log_id.as_ref().context("it has an end")?;
+    let source = |backup| Source {
+        store: was,
+        backup: Some(backup),
+        index: Some(end.index),
+    };
+    let restored = restore(story, &source("first"), "earlier", "before", 1).await?;
+    let alone = restore(story, &source("second"), "alone", "alone", 1).await?;
+    ensure!(
+        restored.backup == "first"
+            && alone.backup == "second"
+            && restored.log_id == *end
+            && (&restored.log_id, &restored.state_hash) == (&alone.log_id, &alone.state_hash),
+        "the log leads to {restored:?}, and the backup to {alone:?}"
+    );
+    let earlier = Store::open(&story.cluster, &story.namespace, "before").await?;
+    earlier.ready(1, READY_LIMIT).await?;
+    let client = earlier.client().await?.with_deadline(READY_LIMIT);
+    ledger.check_until(&client, restored.restored_to.0).await?;
+    check_moment(&client, &"the second backup").await
+}
+
+/// The whole Kubernetes cluster is lost, and a new one is created next to the bucket.
+pub async fn kubernetes_lost(story: Story) -> Result<()> {
+    let (store, load) = kept(&story).await?;
+    by_hand(&store, "second").await?;
+    let client = store.client().await?.with_deadline(READY_LIMIT);
+    let held = hold(&client).await?;
+    let was = shipped(&store, &client).await?;
+    load.goes_on(100).await?;
+
+    local::down(Buckets::Stay).await?;
+    let ledger = load.stop().await;
+    ensure!(
+        local::up().await? == Found::Made,
+        "the Kubernetes was not lost"
+    );
+    install::from_checkout(&story.cluster).await?;
+    back(&story, "kubernetes_lost", &was, &ledger, &held).await
+}
+
+/// Creates a cluster under load, with a first backup and log shipping.
+pub async fn kept(story: &Story) -> Result<(Store, Load)> {
+    bucket::make().await?;
+    bucket::secret(&story.cluster, &story.namespace).await?;
+    let (store, load) = loaded(story, 3).await?;
+    let policy = format!("{{\"backup\": {{\"destination\": {}}}}}", place(story)?);
+    store.patch(&policy).await?;
+    let (seconds, _) = by_hand(&store, "first").await?;
+    story.figures.add("backup_seconds", seconds);
+    is_seen_completed(story, "taskstorebackup/first").await?;
+    Ok((store, load))
+}
+
+/// Waits until the bucket holds everything that was acknowledged until now. Returns the store's identity.
+pub async fn shipped(store: &Store, client: &TaskStoreClient) -> Result<Identity> {
+    tokio::time::sleep(APART).await;
+    let now = Timestamp::now();
+    tokio::time::sleep(APART).await;
+    create(client, "last").await?;
+    shipped_past(store, now).await
+}
+
+/// Restores the store into a new namespace of the old name. The store must hold everything that was
+/// acknowledged until its last second.
+async fn back(
+    story: &Story,
+    name: &str,
+    was: &Identity,
+    ledger: &Ledger,
+    held: &v1::ClaimedTask,
+) -> Result<()> {
+    let create_namespace = ["create", "namespace", &story.namespace];
+    story.cluster.kubectl(&create_namespace).await?;
+    bucket::secret(&story.cluster, &story.namespace).await?;
+    let start = Instant::now();
+    let all = Source {
+        store: was,
+        backup: None,
+        index: None,
+    };
+    let restored = restore(story, &all, "latest", "store", 3).await?;
+    let created_ms = held.task.as_ref().map_or(0, |task| task.created_ms);
+    ensure!(
+        restored.restored_to.0.as_millisecond() >= created_ms as i64,
+        "{restored:?} ends before {held:?}, which was shipped"
+    );
+    let seconds = start.elapsed().as_secs_f64();
+    let figure = format!("{name}_restored_to_serving_seconds");
+    story.figures.add(&figure, seconds);
+    let store = Store::open(&story.cluster, &story.namespace, "store").await?;
+    let found = store.ready(3, READY_LIMIT).await?;
+    let seconds = start.elapsed().as_secs_f64();
+    let figure = format!("{name}_restored_to_whole_seconds");
+    story.figures.add(&figure, seconds);
+    let status = found.status.context("no status")?;
+    let is = status.identity.context("no identity")?;
+    ensure!(
+        is.incarnation > was.incarnation && is.cluster_id != was.cluster_id,
+        "{is:?} is restored from {was:?}"
+    );
+    let client = store.client().await?.with_deadline(READY_LIMIT);
+    check_until(story, name, ledger, &client, &restored).await?;
+    check_held(&client, held).await?;
+    offline::agrees(story, was, &restored).await?;
+    offline::compares(story, was).await?;
+    let after = Load::start(&store, "after").await?;
+    after.goes_on(50).await?;
+    // The restored cluster backs up into its own directory.
+    let (_, backup) = by_hand(&store, "after").await?;
+    offline::restores(story, "after", &backup).await?;
+    after.finish().await.map(drop)
+}
+
+/// Checks what was acknowledged before the end of the shipped log, and records how many seconds of work are
+/// lost.
+pub async fn check_until(
+    story: &Story,
+    name: &str,
+    ledger: &Ledger,
+    client: &TaskStoreClient,
+    restored: &Restored,
+) -> Result<()> {
+    let end = restored.restored_to.0;
+    let last = ledger.last_created().context("nothing was created")?;
+    let seconds = last.duration_since(end).as_secs_f64().max(0.0);
+    story.figures.add(&format!("{name}_loses_seconds"), seconds);
+    let checked = ledger.check_until(client, end).await;
+    checked.context("after the restore")
+}
+
+/// Returns the backup destination as JSON, which is also YAML.
+pub fn place(story: &Story) -> Result<String> {
+    let place = serde_json::json!({
+        "url": bucket::url(&story.namespace),
+        "endpoint": bucket::endpoint(),
+        "pathStyle": true,
+        "caBundle": bucket::ca_pem()?,
+        "credentials": { "name": bucket::SECRET },
+        "encryptionKeys": { "name": bucket::KEYS },
+    });
+    Ok(place.to_string())
+}
+
+/// Uses `kubectl wait`, as a user would.
+async fn is_seen_completed(story: &Story, what: &str) -> Result<()> {
+    let completed = "--for=jsonpath={.status.phase}=Completed";
+    story
+        .kubectl(&["wait", what, completed, KUBECTL_LIMIT])
+        .await
+        .map(drop)
+}
+
+pub async fn drilled(store: &Store) -> Result<()> {
+    let passed = |cluster: &TaskStoreCluster| {
+        let conditions = cluster.status.as_ref().map(|status| &status.conditions);
+        conditions.is_some_and(|all| is_true(all, ConditionType::BackupVerified))
+    };
+    let found = store
+        .until("a restore test passes", READY_LIMIT, passed)
+        .await?;
+    let backup = found.status.and_then(|status| status.backup);
+    let drill = backup
+        .and_then(|backup| backup.last_drill)
+        .context("there was no restore test")?;
+    let restorable = drill
+        .restorable
+        .context("the restore test restored nothing")?;
+    ensure!(
+        restorable.tasks >= 100,
+        "the restore test restored only {restorable:?}"
+    );
+    let gone = store.pods_api();
+    let drill = crds::names::drill(&store.name);
+    let gone = await_condition(
+        gone,
+        &drill,
+        |pod: Option<&k8s_openapi::api::core::v1::Pod>| pod.is_none(),
+    );
+    timeout(READY_LIMIT, gone)
+        .await
+        .context("the restore test's pod was not deleted")??;
+    Ok(())
+}
+
+/// Waits until the restore window extends past the second of `moment`. Reaching that second is not enough, because a
+/// backup taken within it would. Returns the cluster's identity.
+pub async fn shipped_past(store: &Store, moment: Timestamp) -> Result<Identity> {
+    let is_past = |cluster: &TaskStoreCluster| {
+        let backup = cluster
+            .status
+            .as_ref()
+            .and_then(|status| status.backup.as_ref());
+        let to = backup.and_then(|backup| backup.recoverable_to.as_ref());
+        to.is_some_and(|to| to.0.as_second() > moment.as_second())
+    };
+    let found = store
+        .until("the log is shipped", READY_LIMIT, is_past)
+        .await?;
+    found
+        .status
+        .and_then(|status| status.identity)
+        .context("no identity")
+}
+
+/// What a restore reads from a bucket. Without `backup` it begins with the newest one that leads to its target, and
+/// without `index` it reads the whole log.
+struct Source<'a> {
+    store: &'a Identity,
+    backup: Option<&'a str>,
+    index: Option<u64>,
+}
+
+fn order(
+    story: &Story,
+    source: &Source<'_>,
+    name: &str,
+    cluster: &str,
+    replicas: u32,
+) -> Result<String> {
+    let Source {
+        store,
+        backup,
+        index,
+    } = source;
+    let backup = backup.map_or(String::new(), |name| format!("backup: {name}"));
+    let index = index.map_or(String::new(), |index| format!("index: {index}"));
+    let place = place(story)?;
+    Ok(format!(
+        "apiVersion: taskstore.dev/v1alpha1
+kind: TaskStoreRestore
+metadata: {{ name: {name} }}
+spec:
+  source:
+    bucket:
+      destination: {place}
+      lineage: {{ clusterId: {}, incarnation: {} }}
+      {backup}
+  upto: {{ {index} }}
+  cluster:
+    name: {cluster}
+    spec:
+      replicas: {replicas}
+      storage: {{ size: 1Gi, logBudget: 256Mi }}
+      resources: {{ requests: {{ cpu: 20m, memory: 64Mi }} }}
+      backup: {{ destination: {place} }}
+",
+        store.cluster_id, store.incarnation
+    ))
+}
+
+/// Applies a TaskStoreRestore, and returns its final status.
+pub async fn ordered(story: &Story, name: &str, order: &str) -> Result<TaskStoreRestoreStatus> {
+    story.apply(order).await?;
+    let restores: Api<TaskStoreRestore> =
+        Api::namespaced(story.cluster.client().await?, &story.namespace);
+    let is_over = |found: Option<&TaskStoreRestore>| {
+        let status = found.and_then(|found| found.status.as_ref());
+        status.is_some_and(|status| status.phase.is_final())
+    };
+    let ended = timeout(
+        READY_LIMIT,
+        await_condition(restores.clone(), name, is_over),
+    )
+    .await;
+    match ended {
+        Ok(found) => {
+            let status = found?.and_then(|found| found.status);
+            status.context("the restore is gone")
+        }
+        Err(_) => {
+            let status = restores.get(name).await.map(|found| found.status);
+            anyhow::bail!("the restore {name} does not end; its status is {status:?}")
+        }
+    }
+}
+
+async fn restore(
+    story: &Story,
+    source: &Source<'_>,
+    name: &str,
+    cluster: &str,
+    replicas: u32,
+) -> Result<Restored> {
+    let order = order(story, source, name, cluster, replicas)?;
+    let restored = ended_well(&ordered(story, name, &order).await?)?;
+    is_seen_completed(story, &format!("taskstorerestore/{name}")).await?;
+    Ok(restored)
+}
+
+/// Returns what a completed restore has restored.
+pub fn ended_well(status: &TaskStoreRestoreStatus) -> Result<Restored> {
+    let restored = status.restored.clone();
+    restored
+        .filter(|_| status.phase == RestorePhase::Completed)
+        .with_context(|| format!("the restore ended as {status:?}"))
+}
+
+/// Checks that the task from before the moment waits, and that the one from after it does not exist.
+pub async fn check_moment(client: &TaskStoreClient, moment: &impl Display) -> Result<()> {
+    let found = (waiting(client, EARLY).await?, waiting(client, LATE).await?);
+    ensure!(
+        found == (1, 0),
+        "{found:?} tasks of before and after {moment}"
+    );
+    Ok(())
+}
+
+async fn waiting(client: &TaskStoreClient, queue: &str) -> Result<u64> {
+    let request = v1::QueueStatsRequest {
+        namespace: crate::tests::recovery::quorum_loss::HELD_NAMESPACE.to_owned(),
+        queue: queue.to_owned(),
+        ..Default::default()
+    };
+    let stats = client.queue_stats(request).await.context("queue stats")?;
+    Ok(stats.available)
+}
+
+/// A restore from a source that is not in the bucket must fail with a clear message, and must not start an empty
+/// cluster.
+async fn refused(story: &Story, of: &Identity) -> Result<()> {
+    let other = Identity {
+        incarnation: of.incarnation + 5,
+        ..of.clone()
+    };
+    let source = Source {
+        store: &other,
+        backup: None,
+        index: None,
+    };
+    let order = order(story, &source, "wrong", "wrong", 1)?;
+    let status = ordered(story, "wrong", &order).await?;
+    let message = status.message.clone().unwrap_or_default();
+    ensure!(
+        status.phase == RestorePhase::Failed && message.contains("a backup in s3://"),
+        "the restore ended as {status:?}"
+    );
+    let wrong = Store::open(&story.cluster, &story.namespace, "wrong").await?;
+    let status = wrong.get().await?.status.context("no status")?;
+    ensure!(
+        !is_true(&status.conditions, ConditionType::Ready),
+        "the cluster serves although its restore failed"
+    );
+    Ok(())
+}

@@ -1,0 +1,167 @@
+//! Runs the manual's examples against a cluster with the operator. Each page gets its own namespace, with a cluster
+//! `demo` unless the page creates one.
+
+use super::Story;
+use super::support::fixtures::small;
+use crate::cluster::bucket;
+use crate::cluster::store::{READY_LIMIT, Store};
+use crate::docs::{Place, rewritten, script};
+use crate::process::{output, program, search_path};
+use crate::programs::{self, NODE, PLUGIN, workspace};
+use crate::{binaries, host};
+use anyhow::{Context, Result, anyhow};
+use std::ffi::OsString;
+use std::fs;
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+
+const STORE: &str = "demo";
+/// Timeout of a page and its background jobs. The test's own timeout is longer, and would kill only bash.
+const SECONDS_MAX: &str = "480";
+const PROGRAMS: &[(&str, &str)] = &[("curl", "curl"), ("jq", "jq"), ("openssl", "openssl")];
+/// The bucket that the page about backups names.
+const BUCKET: &str = "s3://acme-backups/taskstore";
+
+pub async fn readme(story: Story) -> Result<()> {
+    works(&story, "README.md").await
+}
+
+pub async fn installing(story: Story) -> Result<()> {
+    works(&story, "docs/installing.md").await
+}
+
+pub async fn operating(story: Story) -> Result<()> {
+    works(&story, "docs/operating.md").await
+}
+
+pub async fn backups(story: Story) -> Result<()> {
+    bucket::make().await?;
+    works(&story, "docs/backups.md").await?;
+    let folder = bucket::folder().join(&story.namespace);
+    fs::remove_dir_all(&folder).with_context(|| format!("remove {}", folder.display()))
+}
+
+pub async fn recovery(story: Story) -> Result<()> {
+    works(&story, "docs/recovery.md").await
+}
+
+pub async fn access(story: Story) -> Result<()> {
+    works(&story, "docs/access.md").await
+}
+
+pub async fn python(story: Story) -> Result<()> {
+    works(&story, "docs/python.md").await
+}
+
+async fn works(story: &Story, page: &str) -> Result<()> {
+    host::bring(PROGRAMS).await?;
+    let text = fs::read_to_string(workspace().join(page)).with_context(|| page.to_owned())?;
+    let commands = script(&text, Place::Cluster).map_err(|why| anyhow!("{page}, {why}"))?;
+    let commands = commands.with_context(|| format!("{page} has nothing to run"))?;
+    if !makes_store(&commands) {
+        story.apply(&small(STORE, 3)).await?;
+        let store = Store::open(&story.cluster, &story.namespace, STORE).await?;
+        store.ready(3, READY_LIMIT).await?;
+    }
+    let folder = tempfile::tempdir()?;
+    let at = folder.path();
+    // The pages name files of the checkout.
+    std::os::unix::fs::symlink(workspace().join("crds"), at.join("crds"))?;
+    let kubeconfig = at.join("kubeconfig");
+    write_kubeconfig(story, &kubeconfig).await?;
+    let port = free_port()?;
+    fs::write(at.join("page.sh"), on_this_machine(story, &commands, port)?)?;
+
+    let path = path(story).await?;
+    let mut bash = program("timeout", ["--kill-after=5", SECONDS_MAX, "bash", "-x"]);
+    bash.arg("page.sh")
+        .current_dir(at)
+        .env("PATH", path)
+        .env("KUBECONFIG", kubeconfig)
+        .env("TASKSTORE_ENDPOINTS", format!("127.0.0.1:{port}"));
+    if commands.contains(BUCKET) {
+        bash.envs(bucket::credentials()?);
+    }
+    if commands.contains("python3 ") {
+        binaries::python().await?.equip(&mut bash);
+    }
+    output(&mut bash).await.context(page.to_owned()).map(drop)
+}
+
+fn makes_store(commands: &str) -> bool {
+    let made = ["kind: TaskStoreCluster\n", "crds/examples/cluster.yaml"];
+    made.iter().any(|made| commands.contains(made))
+}
+
+/// Replaces port 7400, which may be taken on this machine, and the bucket, which is on the local S3 server.
+fn on_this_machine(story: &Story, commands: &str, port: u16) -> Result<String> {
+    let mut words = vec![
+        ("/demo 7400", format!("/demo {port}:7400")),
+        ("localhost:7400", format!("localhost:{port}")),
+    ];
+    if commands.contains(BUCKET) {
+        let ca = serde_json::to_string(&bucket::ca_pem()?)?;
+        let (pods, here) = (bucket::endpoint(), bucket::endpoint_here());
+        let ca_file = bucket::ca_file();
+        words.extend([
+            (BUCKET, bucket::url(&story.namespace)),
+            (
+                "region: eu-central-1",
+                format!("endpoint: {pods}\npathStyle: true\ncaBundle: {ca}"),
+            ),
+            (
+                "taskstore backup ",
+                format!(
+                    "taskstore backup --endpoint={here} --path-style --ca-file={} ",
+                    ca_file.display()
+                ),
+            ),
+        ]);
+    }
+    Ok(rewritten(commands, &words))
+}
+
+/// Writes the kubeconfig of the cluster with the test's namespace as the default.
+async fn write_kubeconfig(story: &Story, file: &Path) -> Result<()> {
+    let whole = ["config", "view", "--raw", "--flatten"];
+    fs::write(file, story.cluster.kubectl(&whole).await?)?;
+    let file = format!("--kubeconfig={}", file.display());
+    let namespace = format!("--namespace={}", story.namespace);
+    let set = ["config", "set-context", "--current", &file, &namespace];
+    story.cluster.kubectl(&set).await.map(drop)
+}
+
+/// Returns a PATH on which our own binaries and the kubectl of the cluster come first.
+async fn path(story: &Story) -> Result<OsString> {
+    let kubectl = story.cluster.kubectl_command(&[]);
+    let kubectl = PathBuf::from(kubectl.as_std().get_program());
+    let mut folders = vec![programs::compile(&[NODE, PLUGIN]).await?];
+    folders.extend(kubectl.parent().map(Path::to_path_buf));
+    folders.extend(std::env::split_paths(&search_path()));
+    Ok(std::env::join_paths(folders)?)
+}
+
+/// Returns a port that is free now.
+fn free_port() -> Result<u16> {
+    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.port())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_page_with_commands_for_a_cluster_has_a_story() {
+        let root = workspace();
+        let listed = fs::read_dir(root.join("docs")).expect("there are pages");
+        let pages = listed.map(|page| page.expect("listed").path());
+        let own = include_str!("docs.rs");
+        for page in pages.chain([root.join("README.md")]) {
+            let text = fs::read_to_string(&page).expect("a page is readable");
+            let runs = script(&text, Place::Cluster).expect("every block has its word");
+            let name = page.strip_prefix(root).expect("found below the root");
+            let story = format!("works(&story, \"{}\")", name.display());
+            assert_eq!(runs.is_some(), own.contains(&story), "{}", name.display());
+        }
+    }
+}

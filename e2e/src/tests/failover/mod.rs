@@ -1,0 +1,8 @@
+//! Pod, node and disk failures that a quorum survives, and drains.
+
+pub mod disk;
+pub mod drains;
+pub mod fence;
+pub mod liveness;
+pub mod pods;
+pub mod replace;

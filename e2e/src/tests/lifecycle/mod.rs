@@ -1,0 +1,13 @@
+//! Creating, scaling, updating and deleting clusters.
+
+pub mod create;
+pub mod foreign_volume;
+pub mod hibernation;
+pub mod recreate;
+pub mod rollout;
+pub mod scale;
+pub mod service;
+pub mod sidecar;
+pub mod upgrade;
+pub mod volume_expansion;
+pub mod zones;

@@ -1,0 +1,142 @@
+//! End-to-end tests on a real Kubernetes cluster. Each is an async function, listed in `registry`.
+//!
+//! A test gets its own namespace, which enforces the `restricted` Pod Security Standard, on a cluster that it may share
+//! with other tests. The runner summarizes their measurements, and prints diagnostics after a failure.
+
+mod backup;
+mod demo;
+mod docs;
+mod failover;
+mod harness;
+mod lifecycle;
+mod measurements;
+mod operator;
+mod recovery;
+mod registry;
+mod release;
+mod runner;
+mod sample;
+mod security;
+mod support;
+
+use crate::cluster::local::{self, Found};
+use crate::cluster::store::KUBECTL_LIMIT;
+use crate::cluster::{Cluster, Kind};
+use futures::future::BoxFuture;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub use measurements::Figures;
+pub use registry::all;
+pub use runner::{Report, Selection, main, run};
+
+/// What a test needs. Tests run in the order of these variants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Needs {
+    /// Any cluster, shared with other tests.
+    AnyCluster,
+    /// The local cluster, shared with other tests: for its images, processes, disks or S3 server.
+    LocalCluster,
+    /// Any cluster, exclusively: the test drains nodes or loads the whole cluster.
+    AnyNodes,
+    /// The local cluster, exclusively: the test kills nodes or removes the operator.
+    LocalNodes,
+    /// The local cluster, exclusively, after all earlier tests are cleaned up.
+    QuietCluster,
+    /// The test may destroy the local cluster. It runs last, and only if this run created the cluster or the test was
+    /// selected by name.
+    WholeMachine,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum About {
+    /// The local cluster itself.
+    Harness,
+    /// The product. Both charts are installed first.
+    Product,
+}
+
+#[derive(Clone, Copy)]
+pub struct Entry {
+    pub name: &'static str,
+    pub needs: Needs,
+    pub about: About,
+    pub run: fn(Story) -> BoxFuture<'static, anyhow::Result<()>>,
+}
+
+impl Entry {
+    fn candidate(&self) -> sample::Candidate {
+        sample::Candidate {
+            name: self.name,
+            is_alone: self.needs.is_alone(),
+        }
+    }
+}
+
+/// The context that a test runs in.
+#[derive(Clone)]
+pub struct Story {
+    pub cluster: Cluster,
+    /// The namespace that is created for this test and removed after it.
+    pub namespace: String,
+    pub figures: Arc<Figures>,
+    /// How long to observe an idle cluster.
+    pub at_rest: Duration,
+}
+
+impl Story {
+    /// kubectl in the test's namespace.
+    pub async fn kubectl(&self, arguments: &[&str]) -> anyhow::Result<String> {
+        let mut all = vec!["--namespace", &self.namespace];
+        all.extend(arguments);
+        self.cluster.kubectl(&all).await
+    }
+
+    /// Powers a local node on, and waits until it is Ready.
+    pub async fn start_node(&self, node: &local::Node) -> anyhow::Result<()> {
+        local::start(node).await?;
+        let name = format!("node/{}", node.name);
+        let ready = ["wait", "--for=condition=Ready", &name, KUBECTL_LIMIT];
+        self.cluster.kubectl(&ready).await.map(drop)
+    }
+
+    /// `kubectl apply` of YAML in the test's namespace.
+    pub async fn apply(&self, yaml: &str) -> anyhow::Result<String> {
+        self.cluster
+            .kubectl_feed(&["--namespace", &self.namespace, "apply", "-f", "-"], yaml)
+            .await
+    }
+}
+
+/// Whether a test was selected by name, or as part of a full run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Asked {
+    ByName,
+    WithAll,
+}
+
+impl Needs {
+    fn is_alone(self) -> bool {
+        !matches!(self, Self::AnyCluster | Self::LocalCluster)
+    }
+
+    /// Whether tests with these needs may use the local S3 server.
+    fn may_use_bucket(self) -> bool {
+        !matches!(self, Self::AnyCluster | Self::AnyNodes)
+    }
+
+    fn is_quiet(self) -> bool {
+        matches!(self, Self::QuietCluster | Self::WholeMachine)
+    }
+
+    fn met_by(self, kind: Kind, asked: Asked) -> bool {
+        match (self, kind) {
+            (Self::AnyCluster | Self::AnyNodes, _)
+            | (Self::LocalCluster | Self::LocalNodes | Self::QuietCluster, Kind::Local(_)) => true,
+            (_, Kind::Given) => false,
+            (Self::WholeMachine, Kind::Local(found)) => {
+                found == Found::Made || asked == Asked::ByName
+            }
+        }
+    }
+}

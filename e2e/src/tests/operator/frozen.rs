@@ -1,0 +1,75 @@
+//! The active operator is frozen, as during a VM migration, and another takes over. When the first resumes with stale
+//! state, it must change nothing.
+
+use crate::cluster::audit::{Audit, Request};
+use crate::cluster::install;
+use crate::cluster::local::Paused;
+use crate::cluster::store::{READY_LIMIT, acting_operator};
+use crate::tests::Story;
+use crate::tests::support::fixtures::loaded;
+use anyhow::{Context, Result, ensure};
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::Api;
+use std::time::{Duration, Instant};
+
+const ASK_AGAIN: Duration = Duration::from_millis(250);
+
+pub async fn operator(story: Story) -> Result<()> {
+    let (store, load) = loaded(&story, 3).await?;
+    let first = acting_operator(&store.kube, None).await?;
+    let pods: Api<Pod> = Api::namespaced(store.kube.clone(), install::NAMESPACE);
+    let pod = pods.get(first.pod()).await?;
+    let restarts = restarts(&pod);
+    let uid = pod.metadata.uid.context("a pod has a UID")?;
+    // Freeze the operator just as it starts on this change.
+    store.patch(r#"{"replicas": 5}"#).await?;
+    let frozen = Paused::pod(&uid)?;
+    acting_operator(&store.kube, Some(&first)).await?;
+    store.healed(5, READY_LIMIT).await?;
+    store.patch(r#"{"replicas": 3}"#).await?;
+    let before = store.healed(3, READY_LIMIT).await?;
+    let audit = Audit::from_now()?;
+    drop(frozen);
+
+    let of_it = |heard: Vec<Request>| -> Vec<Request> {
+        let its = heard.into_iter();
+        its.filter(|request| request.pod() == Some(first.pod()))
+            .collect()
+    };
+    let start = Instant::now();
+    while of_it(audit.of_namespace(install::NAMESPACE)?).is_empty() {
+        ensure!(
+            start.elapsed() < READY_LIMIT,
+            "the frozen operator never resumed"
+        );
+        tokio::time::sleep(ASK_AGAIN).await;
+    }
+    load.goes_on(200).await?;
+    let mut changes = of_it(audit.of_namespace(install::NAMESPACE)?);
+    // The operator may still write Events about what it did before.
+    changes.retain(|request| request.has_changed_something() && request.resource() != "events");
+    let changes: Vec<String> = changes.iter().map(Request::to_string).collect();
+    ensure!(
+        changes.is_empty(),
+        "the frozen operator wrote:\n{}",
+        changes.join("\n")
+    );
+    let after = store.get().await?;
+    ensure!(
+        after.metadata.resource_version == before.metadata.resource_version,
+        "the store has changed: {:?}",
+        after.status
+    );
+    ensure!(
+        self::restarts(&pods.get(first.pod()).await?) == restarts,
+        "the frozen operator was restarted instead of resuming"
+    );
+    load.finish().await.map(drop)
+}
+
+fn restarts(pod: &Pod) -> i32 {
+    let status = pod.status.as_ref();
+    let containers = status.and_then(|status| status.container_statuses.as_ref());
+    let containers = containers.into_iter().flatten();
+    containers.map(|container| container.restart_count).sum()
+}

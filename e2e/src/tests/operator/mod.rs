@@ -1,0 +1,8 @@
+//! The operator itself: crashes, pausing, API server load and the kubectl plugin.
+
+pub mod bootstrap;
+pub mod frozen;
+pub mod idle;
+pub mod paused;
+pub mod plugin;
+pub mod resilience;

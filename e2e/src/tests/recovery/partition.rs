@@ -1,0 +1,160 @@
+//! Two of three members, including the leader, are partitioned and keep serving their side while the user recovers from
+//! the third. They must never serve a client that has seen the new incarnation.
+
+use super::quorum_loss::{
+    Before, Survivor, accept, acknowledge, check_held, check_history, check_offer, create, hold,
+    nodes, offered,
+};
+use crate::cluster::local::{self, Node};
+use crate::cluster::store::{READY_LIMIT, Store};
+use crate::tests::Story;
+use anyhow::{Context, Result, ensure};
+use crds::TaskStoreCluster;
+use crds::names::CLIENT_PORT;
+use crds::status::MemberStatus;
+use std::time::Duration;
+use taskstore_api::{CallError, Endpoints, TaskStoreClient, v1};
+
+/// A client retries a rejected call on other members until this deadline.
+const REFUSED_FOR: Duration = Duration::from_secs(3);
+
+pub async fn majority(story: Story) -> Result<()> {
+    let before = Before::of(&story, Survivor::Follower).await?;
+    let island = Island::of(&before.store, &before.lost).await?;
+    let void = returned(&before, &island).await?;
+    local::cut(&island.nodes).await?;
+    let given_up = given_up(&before, &island, &void).await;
+    island.mend().await?;
+    given_up?;
+    check_history(&before.store, &before.lost).await
+}
+
+/// Partitions the quorum and heals it before the user confirms. A late confirmation must have no effect, even in the
+/// next partition. Returns the stale nonce.
+async fn returned(before: &Before, island: &Island) -> Result<String> {
+    local::cut(&island.nodes).await?;
+    let offer = offered(&before.store).await;
+    island.mend().await?;
+    let nonce = offer?.nonce.context("an offer has a nonce")?;
+    let is_void = |cluster: &TaskStoreCluster| {
+        let status = cluster.status.as_ref();
+        status.is_some_and(|status| status.recovery.is_none())
+    };
+    before
+        .store
+        .until("the offer expires", READY_LIMIT, is_void)
+        .await?;
+    create(&before.client, "returned").await?;
+    let late = format!(r#"{{"recovery": {{"acknowledge": "{nonce}"}}}}"#);
+    before.store.patch(&late).await?;
+    Ok(nonce)
+}
+
+async fn given_up(before: &Before, island: &Island, void: &str) -> Result<()> {
+    let Before {
+        store,
+        survivor,
+        lost,
+        ledger,
+        client,
+        held,
+    } = before;
+    let offer = offered(store).await?;
+    check_offer(store, &offer, survivor, lost).await?;
+    island.serves().await?;
+    ensure!(
+        offer.nonce.as_deref() != Some(void),
+        "the nonce of the earlier offer is valid again"
+    );
+    acknowledge(store, &offer.nonce.context("an offer has a nonce")?).await?;
+    accept(store, lost).await?;
+    create(client, "after").await?;
+    store.ready(3, READY_LIMIT).await?;
+    ledger.check(client).await.context("after the recovery")?;
+    check_held(client, held).await?;
+    island.is_outlived(client).await
+}
+
+/// The partitioned members, as a client on their side sees them.
+pub struct Island {
+    pub nodes: Vec<&'static Node>,
+    endpoints: Endpoints,
+}
+
+impl Island {
+    pub async fn of(store: &Store, members: &[MemberStatus]) -> Result<Self> {
+        let mut endpoints = store.endpoints().await?;
+        endpoints.addresses.clear();
+        for member in members {
+            let status = store.pods_api().get(&member.pod).await?.status;
+            let ip = status.and_then(|status| status.pod_ip);
+            let ip = ip.context("a member has an address")?;
+            endpoints.addresses.push(format!("{ip}:{CLIENT_PORT}"));
+        }
+        Ok(Self {
+            nodes: nodes(members)?,
+            endpoints,
+        })
+    }
+
+    pub async fn mend(&self) -> Result<()> {
+        for node in &self.nodes {
+            local::mend(node).await?;
+        }
+        Ok(())
+    }
+
+    /// Checks that the members still serve: they have a quorum and do not know about the recovery.
+    pub async fn serves(&self) -> Result<v1::ClaimedTask> {
+        let held = self.hold(0, READY_LIMIT).await;
+        held.context("the partitioned quorum should serve")
+    }
+
+    /// Checks that these members issue lower lease tokens than the recovered cluster, and reject a client that has seen
+    /// its incarnation.
+    pub async fn is_outlived(&self, client: &TaskStoreClient) -> Result<()> {
+        let (ours, theirs) = (hold(client).await?, self.serves().await?);
+        ensure!(
+            ours.lease_token > theirs.lease_token,
+            "token {} of the partitioned members is not below {}",
+            theirs.lease_token,
+            ours.lease_token
+        );
+        let is_refused = |held: &Result<v1::ClaimedTask>| {
+            let error = held.as_ref().err();
+            let error = error.and_then(|error| error.downcast_ref::<CallError>());
+            error.is_some_and(|error| error.reason() == "WRONG_INCARNATION")
+        };
+        let mut held = self.hold(client.incarnation(), REFUSED_FOR).await;
+        if held.is_err() && !is_refused(&held) {
+            // The deadline may have interrupted the last attempt, and hidden the rejection reason.
+            held = self.hold(client.incarnation(), REFUSED_FOR).await;
+        }
+        ensure!(
+            is_refused(&held),
+            "a client that has seen incarnation {} was not rejected: {held:?}",
+            client.incarnation()
+        );
+        Ok(())
+    }
+
+    /// Checks that the members serve nobody, because they have no quorum.
+    pub async fn serves_nobody(&self) -> Result<()> {
+        let held = self.hold(0, REFUSED_FOR).await;
+        ensure!(
+            held.is_err(),
+            "the partitioned members serve without a quorum: {held:?}"
+        );
+        Ok(())
+    }
+
+    /// Creates and claims a task inside the partition, with a client that has seen `incarnation` (0 for none).
+    async fn hold(&self, incarnation: u16, deadline: Duration) -> Result<v1::ClaimedTask> {
+        let endpoints = self.endpoints.clone();
+        local::on_node(self.nodes[0], move || async move {
+            let client = TaskStoreClient::connect(&endpoints)?;
+            hold(&client.with_incarnation(incarnation).with_deadline(deadline)).await
+        })
+        .await
+    }
+}

@@ -1,0 +1,300 @@
+//! Runs e2e tests sequentially or concurrently, each in its own namespace.
+
+use super::{About, Asked, Entry, Figures, Needs, Story, all, sample};
+use crate::binaries;
+use crate::cluster::install;
+use crate::cluster::store::KUBECTL_LIMIT;
+use crate::cluster::{Cluster, Kind};
+use crate::programs::{self, NEXT_NODE, NODE, OPERATOR, PLUGIN};
+use crate::progress::say;
+use anyhow::{Context, Result, bail};
+use clap::Args;
+use futures::{FutureExt, StreamExt};
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+const STORY_LIMIT: Duration = Duration::from_secs(600);
+/// A full run stops after this many failures, because the rest would probably fail too.
+const FAILED_MAX: usize = 3;
+/// A full run starts no more tests after this long.
+const RUN_LIMIT: Duration = Duration::from_mins(65);
+
+/// Which tests to run, and where.
+#[derive(Args, Debug, Clone)]
+pub struct Selection {
+    /// Test names or substrings of them [default: all]
+    pub names: Vec<String>,
+    /// Run what `cargo verify` runs: the ten core tests and a rotating sample of the others. The seed chooses among
+    /// tests that never ran on this machine
+    #[arg(long, alias = "slice", value_name = "SEED", conflicts_with = "names")]
+    pub slice: Option<String>,
+    /// Number of times to run each test
+    #[arg(long, default_value_t = 1)]
+    pub repeat: u32,
+    /// How long `idle-api-load` observes the operator
+    #[arg(long, default_value_t = 1)]
+    pub minutes: u64,
+    /// Number of tests to run concurrently
+    #[arg(long, default_value_t = 1)]
+    pub jobs: usize,
+    /// Use this cluster instead of the local one. Tests that need the local cluster are skipped
+    #[arg(long, env = "TASKSTORE_KUBECONFIG")]
+    pub kubeconfig: Option<PathBuf>,
+    /// Keep the namespaces of failed tests
+    #[arg(long)]
+    pub keep: bool,
+    /// Use the installed operator and build nothing
+    #[arg(long)]
+    pub installed: bool,
+    /// List the tests and exit
+    #[arg(long)]
+    pub list: bool,
+}
+
+#[derive(Default, Debug)]
+pub struct Report {
+    pub passed: usize,
+    /// The failed tests, each with its reason.
+    pub failed: Vec<String>,
+    pub figures: Arc<Figures>,
+}
+
+pub async fn main(selection: &Selection) -> Result<ExitCode> {
+    if selection.list {
+        all().iter().for_each(|entry| println!("{}", entry.name));
+        return Ok(ExitCode::SUCCESS);
+    }
+    let cluster = Cluster::open(selection.kubeconfig.as_deref()).await?;
+    let report = run(&cluster, selection).await?;
+    print!("{}", report.figures.table());
+    println!("{} passed, {} failed", report.passed, report.failed.len());
+    Ok(if report.failed.is_empty() {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    })
+}
+
+/// Runs the selected tests. A failed test is in the report; an error means that the runner itself failed.
+pub async fn run(cluster: &Cluster, selection: &Selection) -> Result<Report> {
+    let chosen = chosen(cluster, selection)?;
+    if chosen.iter().any(|entry| entry.about == About::Product) {
+        // Build first, so that it does not count against any test's timeout.
+        programs::compile(&[NODE, NEXT_NODE, OPERATOR, PLUGIN]).await?;
+        if !selection.installed {
+            install::with_helm(cluster).await?;
+        }
+    }
+    if chosen.iter().any(|entry| entry.needs.may_use_bucket()) {
+        binaries::versitygw().await?;
+    }
+    let mut report = Report::default();
+    let start = Instant::now();
+    let whole = selection.names.is_empty() && selection.repeat == 1;
+    let run = Run {
+        cluster,
+        selection,
+        figures: report.figures.clone(),
+        leaving: Mutex::default(),
+        is_in_doubt: AtomicBool::new(false),
+    };
+    let (alone, shared): (Vec<Entry>, Vec<Entry>) =
+        chosen.into_iter().partition(|entry| entry.needs.is_alone());
+    for (entries, jobs) in [(shared, selection.jobs.max(1)), (alone, 1)] {
+        let mut work = Vec::new();
+        for entry in (0..selection.repeat).flat_map(|_| entries.iter().copied()) {
+            work.push(run.one(entry).boxed());
+        }
+        let mut left = work.len();
+        let mut ends = futures::stream::iter(work).buffer_unordered(jobs);
+        while let Some((name, end)) = ends.next().await {
+            left -= 1;
+            match end {
+                Ok(()) => report.passed += 1,
+                Err(error) => {
+                    eprintln!("test {name} failed: {error:#}\nTo rerun it: cargo e2e {name}");
+                    report.failed.push(format!("{name}: {error:#}"));
+                }
+            }
+            let enough = report.failed.len() >= FAILED_MAX || start.elapsed() > RUN_LIMIT;
+            if whole && enough && left > 0 {
+                report
+                    .failed
+                    .push(format!("{left} more, which were not run"));
+                return Ok(report);
+            }
+        }
+    }
+    if let Err(error) = run.all_gone().await {
+        report.failed.push(format!("{error:#}"));
+    }
+    Ok(report)
+}
+
+/// Returns the selected tests that this cluster allows.
+fn chosen(cluster: &Cluster, selection: &Selection) -> Result<Vec<Entry>> {
+    let asked = match selection.names.is_empty() {
+        true => Asked::WithAll,
+        false => Asked::ByName,
+    };
+    let mut entries = all();
+    entries.retain(|entry| asked == Asked::WithAll || is_named(selection, entry.name));
+    if entries.is_empty() {
+        let names = selection.names.join(" or ");
+        bail!("no test matches {names}; see --list");
+    }
+    entries.retain(|entry| usable(*entry, cluster, asked));
+    if let Some(seed) = &selection.slice {
+        let candidates: Vec<_> = entries.iter().map(Entry::candidate).collect();
+        let names = sample::choose(&candidates, &sample::played()?, seed);
+        entries.retain(|entry| names.contains(&entry.name));
+    }
+    Ok(entries)
+}
+
+/// An exact name selects only that test, even if other names contain it.
+fn is_named(selection: &Selection, name: &str) -> bool {
+    let is_whole = |part: &String| all().iter().any(|entry| entry.name == part);
+    let mut parts = selection.names.iter();
+    parts.any(|part| name == part || !is_whole(part) && name.contains(part.as_str()))
+}
+
+fn usable(entry: Entry, cluster: &Cluster, asked: Asked) -> bool {
+    let usable = entry.needs.met_by(cluster.kind, asked);
+    if !usable {
+        say(&format!(
+            "{}: skipped, {}",
+            entry.name,
+            match cluster.kind {
+                Kind::Given => "it needs the local cluster",
+                Kind::Local(_) => "it would destroy a cluster that this run did not create",
+            }
+        ));
+    }
+    usable
+}
+
+/// What the tests of one run share.
+struct Run<'a> {
+    cluster: &'a Cluster,
+    selection: &'a Selection,
+    figures: Arc<Figures>,
+    /// Namespaces of earlier tests, which are deleted while the next test begins.
+    leaving: Mutex<Vec<String>>,
+    /// Whether an earlier test may have left a node off, or the whole cluster down.
+    is_in_doubt: AtomicBool,
+}
+
+impl Run<'_> {
+    async fn one(&self, entry: Entry) -> (&'static str, Result<()>) {
+        let start = Instant::now();
+        let noted = sample::note(entry.name);
+        let outcome = noted.and(self.tell(entry).await);
+        if outcome.is_err() || entry.needs == Needs::WholeMachine {
+            self.is_in_doubt.store(true, Ordering::Relaxed);
+        }
+        let word = if outcome.is_ok() { "ok" } else { "FAILED" };
+        say(&format!(
+            "test {:<46} {:>6.1} s  {word}",
+            entry.name,
+            start.elapsed().as_secs_f64()
+        ));
+        (entry.name, outcome)
+    }
+
+    async fn tell(&self, entry: Entry) -> Result<()> {
+        let cluster = self.cluster;
+        if cluster.kind != Kind::Given && self.is_in_doubt.swap(false, Ordering::Relaxed) {
+            crate::cluster::local::up().await?;
+        }
+        if entry.needs.is_quiet() {
+            self.all_gone().await?;
+        }
+        let namespace = format!("e2e-{:08x}", fastrand::u32(..));
+        let manifest = format!(
+            "{{apiVersion: v1, kind: Namespace, metadata: {{name: {namespace}, labels: \
+             {{pod-security.kubernetes.io/enforce: restricted}}}}}}"
+        );
+        cluster
+            .kubectl_feed(&["create", "-f", "-"], &manifest)
+            .await?;
+        let story = Story {
+            cluster: cluster.clone(),
+            namespace: namespace.clone(),
+            figures: self.figures.clone(),
+            at_rest: Duration::from_mins(self.selection.minutes),
+        };
+        let limit = STORY_LIMIT + story.at_rest;
+        let outcome = match tokio::time::timeout(limit, (entry.run)(story)).await {
+            Ok(outcome) => outcome,
+            Err(_) => Err(anyhow::anyhow!("timed out after {} s", limit.as_secs())),
+        };
+        if outcome.is_err() {
+            show(cluster, &namespace).await;
+        }
+        let kept = self.selection.keep && outcome.is_err();
+        if !kept && entry.needs != Needs::WholeMachine {
+            return outcome.and(self.remove(namespace).await);
+        }
+        outcome
+    }
+
+    /// Deletes a test's namespace if it still exists. Its pods serve nobody any more, so they get a grace period of one
+    /// second.
+    async fn remove(&self, namespace: String) -> Result<()> {
+        let cluster = self.cluster;
+        let there = ["--ignore-not-found", "--wait=false"];
+        let delete = [&["delete", "namespace", &namespace][..], &there].concat();
+        cluster.kubectl(&delete).await?;
+        let pods = ["--namespace", &namespace, "delete", "pods", "--all"];
+        let now = [&pods[..], &["--grace-period=1", "--wait=false"]].concat();
+        cluster.kubectl(&now).await?;
+        self.leaving.lock().expect("nobody panics").push(namespace);
+        Ok(())
+    }
+
+    /// Waits until those namespaces are gone. An object that blocks deletion fails the run.
+    async fn all_gone(&self) -> Result<()> {
+        let leaving = self.leaving.lock().expect("nobody panics").clone();
+        if leaving.is_empty() {
+            return Ok(());
+        }
+        let mut delete = vec!["delete", "namespace", "--ignore-not-found", KUBECTL_LIMIT];
+        delete.extend(leaving.iter().map(String::as_str));
+        let gone = self.cluster.kubectl(&delete).await;
+        gone.context("remove the tests' namespaces")?;
+        self.leaving.lock().expect("nobody panics").clear();
+        Ok(())
+    }
+}
+
+/// Prints diagnostics after a failed test, on a best-effort basis.
+async fn show(cluster: &Cluster, namespace: &str) {
+    for what in [
+        &[
+            "get",
+            "pods,persistentvolumeclaims,poddisruptionbudgets,taskstoreclusters",
+            "-o",
+            "wide",
+            "--ignore-not-found",
+        ][..],
+        &["get", "pods", "-o", "wide"],
+        &["get", "events", "--sort-by=.lastTimestamp"],
+        &[
+            "logs",
+            "--selector=app.kubernetes.io/name",
+            "--all-containers",
+            "--prefix",
+            "--tail=40",
+        ],
+    ] {
+        let mut arguments = vec!["--namespace", namespace, "--request-timeout=10s"];
+        arguments.extend(what);
+        if let Ok(text) = cluster.kubectl(&arguments).await {
+            eprintln!("--- kubectl {}\n{text}", what.join(" "));
+        }
+    }
+}

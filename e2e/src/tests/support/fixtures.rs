@@ -1,0 +1,39 @@
+//! Fixtures for most tests: a small cluster, optionally under load.
+
+use super::load::Load;
+use crate::cluster::store::{READY_LIMIT, Store};
+use crate::tests::Story;
+use anyhow::Result;
+
+/// Returns the YAML of a cluster so small that many fit on one machine.
+pub fn small(name: &str, replicas: u32) -> String {
+    on_class(name, replicas, "")
+}
+
+/// Like `small`, with volumes of this storage class. An empty name means the default class.
+pub fn on_class(name: &str, replicas: u32, class: &str) -> String {
+    let class = match class {
+        "" => String::new(),
+        class => format!(", className: {class}"),
+    };
+    format!(
+        "apiVersion: taskstore.dev/v1alpha1
+kind: TaskStoreCluster
+metadata: {{ name: {name} }}
+spec:
+  replicas: {replicas}
+  storage: {{ size: 1Gi, logBudget: 256Mi{class} }}
+  resources: {{ requests: {{ cpu: 20m, memory: 64Mi }} }}
+"
+    )
+}
+
+/// Creates a cluster of this size, waits until it is Ready, and puts load on it.
+pub async fn loaded(story: &Story, replicas: u32) -> Result<(Store, Load)> {
+    let store = Store::open(&story.cluster, &story.namespace, "store").await?;
+    story.apply(&small(&store.name, replicas)).await?;
+    store.ready(i32::try_from(replicas)?, READY_LIMIT).await?;
+    let load = Load::start(&store, "load").await?;
+    load.goes_on(100).await?;
+    Ok((store, load))
+}

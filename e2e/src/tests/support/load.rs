@@ -1,0 +1,227 @@
+//! Background load for a test, and its final check: no acknowledged task is lost, and none is settled twice.
+
+use anyhow::{Context, Result, ensure};
+use jiff::Timestamp;
+use load::ledger::{Call, Progress};
+use load::queue::Queue;
+use load::work::{Job, Pace, Work};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use taskstore_api::{TaskStoreClient, v1};
+use tokio::time::timeout;
+
+use crate::cluster::store::Store;
+
+const PRODUCERS: usize = 3;
+const WORKERS: usize = 2;
+/// The load is light, because tests share a small machine: about one task every 10 ms. Workers pause between claims so
+/// that they get batches, instead of costing three writes per task.
+const PACE: Pace = Pace {
+    producer_rest: Duration::from_millis(25),
+    worker_rest: Duration::from_millis(100),
+    claim_tasks: 50,
+    backlog: usize::MAX,
+};
+const QUEUE: &str = "load";
+/// Short, so that tasks whose claim response was lost are redelivered within the test.
+const LEASE_MS: u64 = 10_000;
+/// Outlasts any fault that a test injects. A call that times out fails the test.
+const CALL_DEADLINE: Duration = Duration::from_secs(90);
+const GO_ON_LIMIT: Duration = Duration::from_secs(90);
+/// Time for in-flight calls and the remaining tasks to finish.
+const FINISH_LIMIT: Duration = Duration::from_secs(180);
+
+/// Producers and workers that run on a store.
+pub struct Load {
+    work: Work,
+    queue: Queue,
+}
+
+/// The record of a finished load, which can be checked again, for example after a deletion.
+pub struct Ledger {
+    ledger: Arc<load::ledger::Ledger>,
+    namespace: String,
+}
+
+/// An endless series of numbered tasks. The result of each is its ID.
+#[derive(Default)]
+struct Numbers(AtomicU64);
+
+impl Job for Numbers {
+    fn next(&self) -> Vec<v1::NewTask> {
+        let id = self.0.fetch_add(1, Ordering::Relaxed).to_string();
+        vec![v1::NewTask {
+            payload: id.clone().into(),
+            id,
+            lease_ms: LEASE_MS,
+            ..Default::default()
+        }]
+    }
+
+    fn result(&self, task: &v1::Task) -> bytes::Bytes {
+        task.id.clone().into()
+    }
+}
+
+impl Load {
+    /// Starts the load and waits for the first acknowledged task. `namespace` is a store namespace, which separates the
+    /// loads of one test.
+    pub async fn start(store: &Store, namespace: &str) -> Result<Self> {
+        let mut queues = Vec::new();
+        for _ in 0..=PRODUCERS + WORKERS {
+            let client = store.client().await?.with_deadline(CALL_DEADLINE);
+            queues.push(queue(client, namespace));
+        }
+        let workers = queues.split_off(PRODUCERS + 1);
+        let queue = queues.remove(0);
+        let work = Work::start(Arc::new(Numbers::default()), PACE, queues, workers);
+        let load = Self { work, queue };
+        load.until(|now| now.created > 0)
+            .await
+            .context("the first task")?;
+        Ok(load)
+    }
+
+    /// Returns the longest time between two acknowledged writes since the last call of this function.
+    pub fn take_gap_ms(&self) -> f64 {
+        self.work.ledger.take_gap().as_secs_f64() * 1e3
+    }
+
+    /// Returns the 99.9th percentile of the times that creates took since the last call of this function.
+    pub fn take_p999_ms(&self) -> f64 {
+        let latencies = self.work.ledger.take_latencies_us(Call::Create);
+        latencies.value_at_quantile(0.999) as f64 / 1e3
+    }
+
+    /// Waits until this many more tasks are acknowledged.
+    pub async fn goes_on(&self, tasks: usize) -> Result<()> {
+        let goal = self.work.ledger.progress.borrow().created + tasks;
+        self.until(|now| now.created >= goal).await
+    }
+
+    async fn until(&self, met: impl FnMut(&Progress) -> bool) -> Result<()> {
+        let mut progress = self.work.ledger.progress.subscribe();
+        let wait = timeout(GO_ON_LIMIT, progress.wait_for(met)).await;
+        wait.context("the store stopped accepting tasks")??;
+        Ok(())
+    }
+
+    /// Stops the load at once, without the final check, because the store is gone.
+    pub async fn stop(mut self) -> Ledger {
+        self.work.stop().await;
+        self.ledger()
+    }
+
+    /// Stops creating, lets the workers finish, and checks everything that was acknowledged.
+    pub async fn finish(mut self) -> Result<Ledger> {
+        let finish = timeout(FINISH_LIMIT, self.work.finish()).await;
+        finish.context("some tasks were never claimed")??;
+        let ledger = self.ledger();
+        ledger.check(&self.queue.client).await?;
+        Ok(ledger)
+    }
+
+    fn ledger(&self) -> Ledger {
+        Ledger {
+            ledger: self.work.ledger.clone(),
+            namespace: self.queue.namespace.clone(),
+        }
+    }
+}
+
+fn queue(client: TaskStoreClient, namespace: &str) -> Queue {
+    Queue {
+        client,
+        namespace: namespace.to_owned(),
+        name: QUEUE.to_owned(),
+    }
+}
+
+impl Ledger {
+    /// Returns how many tasks the store acknowledged.
+    pub fn tasks(&self) -> usize {
+        self.ledger.seen().created.len()
+    }
+
+    /// Returns when the store acknowledged the last task.
+    pub fn last_created(&self) -> Option<Timestamp> {
+        self.ledger.seen().created.values().max().copied()
+    }
+
+    /// Checks that a store restored to `moment` has everything that was acknowledged before it.
+    pub async fn check_until(&self, client: &TaskStoreClient, moment: Timestamp) -> Result<()> {
+        let held = held(&queue(client.clone(), &self.namespace)).await?;
+        let seen = self.ledger.seen();
+        let created = seen.created.iter();
+        let before = created.filter(|(_, at)| **at < moment);
+        let lost = missing(before.map(|(id, _)| id), &held);
+        ensure!(
+            lost.is_empty(),
+            "acknowledged before {moment} and lost: {lost:?}"
+        );
+        for (id, tokens) in &seen.completed {
+            let before = tokens.iter().filter(|(_, at)| **at < moment);
+            let before: Vec<_> = before.map(|(token, _)| *token).collect();
+            let kept = held.get(id).map(|task| (task.state(), task.lease_token));
+            let expected = before
+                .first()
+                .map(|token| (v1::TaskState::Completed, *token));
+            ensure!(
+                before.is_empty() || before.len() == 1 && kept == expected,
+                "{id} was settled under {before:?}, its row says {kept:?}"
+            );
+        }
+        Ok(())
+    }
+
+    /// Reads all tasks back and compares them with what was acknowledged.
+    pub async fn check(&self, client: &TaskStoreClient) -> Result<()> {
+        let queue = queue(client.clone(), &self.namespace);
+        let (held, stats) = (held(&queue).await?, queue.stats().await?);
+        let seen = self.ledger.seen();
+        let lost = missing(seen.created.keys(), &held);
+        ensure!(lost.is_empty(), "acknowledged and lost: {lost:?}");
+        for (id, task) in &held {
+            ensure!(
+                task.state() == v1::TaskState::Completed && task.result == id.as_bytes(),
+                "{id} ended as {:?} with another result",
+                task.state()
+            );
+            ensure!(seen.created.contains_key(id), "nobody created {id}");
+        }
+        for (id, tokens) in &seen.completed {
+            let kept = held.get(id).map(|task| task.lease_token);
+            ensure!(
+                tokens.len() == 1 && tokens.keys().next() == kept.as_ref(),
+                "{id} was settled under {tokens:?}, its row says {kept:?}"
+            );
+        }
+        ensure!(
+            stats.completed_total == held.len() as u64 && stats.discarded_total == 0,
+            "{} tasks were completed {} times, {} discarded",
+            held.len(),
+            stats.completed_total,
+            stats.discarded_total
+        );
+        Ok(())
+    }
+}
+
+async fn held(queue: &Queue) -> Result<BTreeMap<String, v1::Task>> {
+    let mut held = BTreeMap::new();
+    for task in queue.tasks().await? {
+        let id = task.id.clone();
+        let is_new = held.insert(id.clone(), task).is_none();
+        ensure!(is_new, "{id} is listed twice");
+    }
+    Ok(held)
+}
+
+fn missing<'a>(
+    created: impl Iterator<Item = &'a String>,
+    held: &BTreeMap<String, v1::Task>,
+) -> Vec<&'a String> {
+    created.filter(|id| !held.contains_key(*id)).collect()
+}

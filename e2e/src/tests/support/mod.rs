@@ -1,0 +1,7 @@
+//! Fixtures, load and checks that the tests share.
+
+pub mod availability;
+pub mod fixtures;
+pub mod history;
+pub mod load;
+pub mod offline;
