@@ -44,7 +44,7 @@ pub struct AccessRule {
 
     /// Permissions to grant: Create, Work, Read, Write or Manage. Required. Mutable.
     #[schemars(length(min = 1, max = 5))]
-    pub may: Vec<Right>,
+    pub may: Vec<Permission>,
 
     /// Queue names, 1 to 64. A trailing `*` matches any suffix. Defaults to all queues, unless `keys` is set. Mutable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -101,7 +101,7 @@ pub struct AccessCaller {
 
 /// A permission. `docs/access.md` lists the operations that each one covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub enum Right {
+pub enum Permission {
     Create,
     Work,
     Read,

@@ -11,7 +11,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::conditions::{Course, Reason, set_order};
+use crate::conditions::{Kstatus, Reason, set_phase};
 use crate::destination::{Destination, Lineage};
 use crate::names::MemberId;
 use crate::status::LogId;
@@ -170,44 +170,44 @@ pub struct TaskStoreBackupStatus {
 
 impl TaskStoreBackupStatus {
     /// Whether this object adopted a backup that an earlier object of the same name created.
-    pub fn is_found(&self) -> bool {
+    pub fn is_adopted(&self) -> bool {
         self.phase == BackupPhase::Completed && self.started_at.is_none()
     }
 
     /// Derives the conditions from the phase.
-    pub fn told(mut self, generation: Option<i64>, now: Timestamp) -> Self {
-        let (course, reason, words) = match self.phase {
+    pub fn with_conditions(mut self, generation: Option<i64>, now: Timestamp) -> Self {
+        let (kstatus, reason, text) = match self.phase {
             BackupPhase::Pending => (
-                Course::UnderWay,
+                Kstatus::InProgress,
                 Reason::Pending,
                 "the backup has not started",
             ),
             BackupPhase::Running => (
-                Course::UnderWay,
+                Kstatus::InProgress,
                 Reason::Running,
                 "a member is uploading the backup",
             ),
             BackupPhase::Verifying => {
-                let words = "a member is verifying the uploaded backup";
-                (Course::UnderWay, Reason::Verifying, words)
+                let text = "a member is verifying the uploaded backup";
+                (Kstatus::InProgress, Reason::Verifying, text)
             }
-            BackupPhase::Completed if self.is_found() => {
-                let words = "adopted the backup that an earlier object of this name created";
-                (Course::Done, Reason::FoundInBucket, words)
+            BackupPhase::Completed if self.is_adopted() => {
+                let text = "adopted the backup that an earlier object of this name created";
+                (Kstatus::Current, Reason::FoundInBucket, text)
             }
             BackupPhase::Completed => {
-                let words = "the backup was uploaded and verified";
-                (Course::Done, Reason::Completed, words)
+                let text = "the backup was uploaded and verified";
+                (Kstatus::Current, Reason::Completed, text)
             }
-            BackupPhase::Failed => (Course::Stalled, Reason::Failed, "the backup failed"),
+            BackupPhase::Failed => (Kstatus::Stalled, Reason::Failed, "the backup failed"),
         };
-        let words = self.message.as_deref().unwrap_or(words);
+        let text = self.message.as_deref().unwrap_or(text);
         let now = Time(now);
-        set_order(
+        set_phase(
             &mut self.conditions,
-            course,
+            kstatus,
             reason,
-            words,
+            text,
             generation,
             &now,
         );

@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::destination::Destination;
-use crate::schedule::{Malformed, Schedule};
+use crate::schedule::{Schedule, ScheduleError};
 
 /// Destination, schedule and retention of a cluster's backups.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -60,7 +60,7 @@ pub struct BackupPolicy {
 }
 
 impl BackupPolicy {
-    pub fn schedule(&self) -> Result<Schedule, Malformed> {
+    pub fn schedule(&self) -> Result<Schedule, ScheduleError> {
         Schedule::parse(&self.schedule, &self.time_zone)
     }
 }

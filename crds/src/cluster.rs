@@ -19,7 +19,7 @@ use crate::access::Access;
 use crate::backup_policy::BackupPolicy;
 use crate::names::MemberId;
 use crate::quantity::amounts;
-use crate::restore::READABLE_TIME;
+use crate::restore::TIME_PATTERN;
 use crate::service::ClientService;
 use crate::status::TaskStoreClusterStatus;
 use crate::template::{PodTemplate, TemplateMetadata};
@@ -180,7 +180,7 @@ pub struct TaskStoreClusterSpec {
     /// pod and keeps its volume. `kubectl taskstore restart` sets it to the current time. Optional. Mutable: an earlier
     /// or removed timestamp restarts nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(extend("pattern" = READABLE_TIME))]
+    #[schemars(extend("pattern" = TIME_PATTERN))]
     pub restarted_at: Option<Time>,
 
     /// IDs of members to fence, at most 6. A fenced member neither serves clients nor leads, but still votes and

@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 pub const MESSAGE_CHARS_MAX: usize = 4096;
 
 /// Defines an enum whose variant names are its API strings, and whose doc comments are its descriptions.
-macro_rules! words {
+macro_rules! string_enum {
     ($(#[$outer:meta])* $name:ident { $($(#[doc = $doc:literal])+ $variant:ident,)* }) => {
         $(#[$outer])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -23,8 +23,8 @@ macro_rules! words {
                 match self { $(Self::$variant => concat!($($doc),+).trim_start(),)* }
             }
 
-            pub fn parse(word: &str) -> Option<Self> {
-                Self::ALL.iter().copied().find(|known| known.as_str() == word)
+            pub fn parse(name: &str) -> Option<Self> {
+                Self::ALL.iter().copied().find(|known| known.as_str() == name)
             }
         }
 
@@ -36,7 +36,7 @@ macro_rules! words {
     };
 }
 
-words! {
+string_enum! {
     /// `True` is the healthy value, except for Progressing, Degraded, Paused, Reconciling and Stalled.
     ConditionType {
         /// The store serves reads and writes. Absent while `spec.paused` or `spec.hibernated` is set. A TaskStoreBackup
@@ -67,7 +67,7 @@ words! {
     }
 }
 
-words! {
+string_enum! {
     /// Reasons are part of the API: never rename one.
     Reason {
         // Ready.
@@ -284,7 +284,7 @@ words! {
 
 impl Reason {
     /// Whether the operator is stalled until someone intervenes.
-    pub fn needs_a_person(self) -> bool {
+    pub fn needs_intervention(self) -> bool {
         matches!(
             self,
             Self::InvalidSpec
@@ -335,7 +335,7 @@ pub fn set(
     generation: Option<i64>,
     now: &Time,
 ) {
-    let message = shortened(message.into());
+    let message = truncate_message(message.into());
     let mut wanted = Condition {
         type_: kind.as_str().into(),
         status: state.as_str().into(),
@@ -367,27 +367,27 @@ pub fn set(
 
 /// Progress as kstatus defines it, which Flux, Helm and Argo CD understand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Course {
-    UnderWay,
+pub enum Kstatus {
+    InProgress,
     Stalled,
-    Done,
+    Current,
 }
 
 /// Sets the Reconciling and Stalled conditions.
-pub fn set_course(
+pub fn set_kstatus(
     conditions: &mut Vec<Condition>,
-    course: Course,
+    kstatus: Kstatus,
     reason: Reason,
     message: &str,
     generation: Option<i64>,
     now: &Time,
 ) {
     let of = [
-        (ConditionType::Reconciling, Course::UnderWay),
-        (ConditionType::Stalled, Course::Stalled),
+        (ConditionType::Reconciling, Kstatus::InProgress),
+        (ConditionType::Stalled, Kstatus::Stalled),
     ];
     for (kind, meant) in of {
-        match course == meant {
+        match kstatus == meant {
             true => set(
                 conditions,
                 kind,
@@ -403,15 +403,15 @@ pub fn set_course(
 }
 
 /// Sets Ready, Reconciling and Stalled on a TaskStoreBackup or TaskStoreRestore.
-pub fn set_order(
+pub fn set_phase(
     conditions: &mut Vec<Condition>,
-    course: Course,
+    kstatus: Kstatus,
     reason: Reason,
     message: &str,
     generation: Option<i64>,
     now: &Time,
 ) {
-    let ready = State::from(course == Course::Done);
+    let ready = State::from(kstatus == Kstatus::Current);
     set(
         conditions,
         ConditionType::Ready,
@@ -421,7 +421,7 @@ pub fn set_order(
         generation,
         now,
     );
-    set_course(conditions, course, reason, message, generation, now);
+    set_kstatus(conditions, kstatus, reason, message, generation, now);
 }
 
 pub fn remove(conditions: &mut Vec<Condition>, kind: ConditionType) {
@@ -429,7 +429,7 @@ pub fn remove(conditions: &mut Vec<Condition>, kind: ConditionType) {
 }
 
 /// Truncates a message to [`MESSAGE_CHARS_MAX`], the limit for conditions and for status fields.
-pub fn shortened(mut message: String) -> String {
+pub fn truncate_message(mut message: String) -> String {
     if let Some((end, _)) = message.char_indices().nth(MESSAGE_CHARS_MAX) {
         message.truncate(end);
     }
@@ -460,7 +460,7 @@ mod tests {
     }
 
     #[test]
-    fn the_transition_time_moves_only_when_the_state_flips() {
+    fn transition_time_changes_only_with_the_state() {
         let mut conditions = Vec::new();
         set(
             &mut conditions,
@@ -500,7 +500,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_is_cut_where_the_crd_would_refuse_it() {
+    fn long_messages_are_truncated() {
         let mut conditions = Vec::new();
         let long = "ü".repeat(MESSAGE_CHARS_MAX + 10);
         set(
@@ -516,31 +516,31 @@ mod tests {
     }
 
     #[test]
-    fn an_order_is_under_way_until_it_is_ready_or_stalled() {
+    fn phases_map_to_ready_reconciling_and_stalled() {
         let mut conditions = Vec::new();
-        let mut told = |course, reason| {
+        let mut after = |kstatus, reason| {
             let message = "in words";
-            set_order(&mut conditions, course, reason, message, Some(1), &at(1));
+            set_phase(&mut conditions, kstatus, reason, message, Some(1), &at(1));
             let all = conditions.iter();
             all.map(|one| format!("{} {} {}", one.type_, one.status, one.reason))
                 .collect::<Vec<_>>()
         };
         assert_eq!(
-            told(Course::UnderWay, Reason::Running),
+            after(Kstatus::InProgress, Reason::Running),
             ["Ready False Running", "Reconciling True Running"]
         );
         assert_eq!(
-            told(Course::Stalled, Reason::Failed),
+            after(Kstatus::Stalled, Reason::Failed),
             ["Ready False Failed", "Stalled True Failed"]
         );
         assert_eq!(
-            told(Course::Done, Reason::Completed),
+            after(Kstatus::Current, Reason::Completed),
             ["Ready True Completed"]
         );
     }
 
     #[test]
-    fn every_word_is_read_back_and_fits_the_api() {
+    fn types_and_reasons_round_trip() {
         for reason in Reason::ALL {
             assert_eq!(Reason::parse(reason.as_str()), Some(*reason));
             assert!(reason.as_str().chars().all(|c| c.is_ascii_alphanumeric()));

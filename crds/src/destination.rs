@@ -69,7 +69,7 @@ pub struct Destination {
 
 impl Destination {
     /// Whether both refer to the same objects, ignoring settings that only affect access.
-    pub fn is_place_of(&self, other: &Destination) -> bool {
+    pub fn has_same_location(&self, other: &Destination) -> bool {
         let place = |one: &Destination| {
             let Destination {
                 url,

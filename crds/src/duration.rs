@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hours_minutes_and_seconds_are_read_in_this_order_and_nothing_else_is() {
+    fn parses_only_hours_minutes_and_seconds_in_order() {
         for (text, expected) in [
             ("10s", Some(10)),
             ("5m", Some(300)),

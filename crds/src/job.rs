@@ -39,16 +39,16 @@ macro_rules! steps {
         }
 
         impl $job {
-            fn read(fields: &Fields) -> Option<Self> {
+            fn read(fields: &FlatJob) -> Option<Self> {
                 match fields.step {
                     $(Step::$step => Some(Self::$step $((<$data>::read(fields)?))?),)+
                     _ => None,
                 }
             }
 
-            fn fields(&self, kind: OperationKind) -> Fields {
+            fn fields(&self, kind: OperationKind) -> FlatJob {
                 match self {
-                    $(Self::$step $(($name))? => Fields::of(kind, Step::$step) $(.with($name))?,)+
+                    $(Self::$step $(($name))? => FlatJob::of(kind, Step::$step) $(.with($name))?,)+
                 }
             }
         }
@@ -88,36 +88,36 @@ steps! {
         Rejoin(member: MemberId),
     }
     RecoverStep {
-        StopMembers(heir: Heir),
-        Rewrite(heir: Heir),
-        Start(heir: Heir),
+        StopMembers(target: RecoveryTarget),
+        Rewrite(target: RecoveryTarget),
+        Start(target: RecoveryTarget),
     }
     ClaimsStep {
-        Rewrite(heir: Heir),
-        Start(heir: Heir),
+        Rewrite(target: RecoveryTarget),
+        Start(target: RecoveryTarget),
     }
     RestoreStep {
-        Fill(first: First),
-        Start(first: First),
+        Fill(target: RestoreTarget),
+        Start(target: RestoreTarget),
     }
     InPlaceStep {
-        Fill(ordered: Ordered),
-        StopMembers(ordered: Ordered),
-        Retire(ordered: Ordered),
-        Start(ordered: Ordered),
+        Fill(target: InPlaceTarget),
+        StopMembers(target: InPlaceTarget),
+        Retire(target: InPlaceTarget),
+        Start(target: InPlaceTarget),
     }
 }
 
 /// The only voter of a new incarnation, and the member whose volume it takes over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Heir {
+pub struct RecoveryTarget {
     pub new: MemberId,
     pub source: MemberId,
 }
 
 /// The member that restores a backup onto its volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct First {
+pub struct RestoreTarget {
     pub new: MemberId,
     /// A previous attempt, whose incarnation was already taken in the bucket. Its blank volume is reused.
     pub before: Option<MemberId>,
@@ -125,7 +125,7 @@ pub struct First {
 
 /// The member that restores a backup next to the running store, and the TaskStoreRestore that requested it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ordered {
+pub struct InPlaceTarget {
     pub new: MemberId,
     pub restore_uid: String,
 }
@@ -161,7 +161,7 @@ impl RolloutStep {
 }
 
 impl InPlaceStep {
-    pub fn ordered(&self) -> &Ordered {
+    pub fn target(&self) -> &InPlaceTarget {
         let (Self::Fill(it) | Self::StopMembers(it) | Self::Retire(it) | Self::Start(it)) = self;
         it
     }
@@ -180,13 +180,13 @@ impl Job {
         self.fields().kind
     }
 
-    pub fn fields(&self) -> Fields {
+    pub fn fields(&self) -> FlatJob {
         match self {
             Self::Bootstrap(step) => step.fields(OperationKind::Bootstrap),
             Self::Adopt(step) => step.fields(OperationKind::Adopt),
             Self::ScaleOut(step) => step.fields(OperationKind::ScaleOut),
             Self::ScaleIn(step) => step.fields(OperationKind::ScaleIn),
-            Self::Replace(old, step) => Fields {
+            Self::Replace(old, step) => FlatJob {
                 replaces: Some(*old),
                 ..step.fields(OperationKind::Replace)
             },
@@ -199,7 +199,7 @@ impl Job {
     }
 
     /// Returns `None` if the step belongs to another kind of job, or its data is missing.
-    pub(crate) fn read(fields: &Fields) -> Option<Self> {
+    pub(crate) fn read(fields: &FlatJob) -> Option<Self> {
         Some(match fields.kind {
             OperationKind::Bootstrap => Self::Bootstrap(BootstrapStep::read(fields)?),
             OperationKind::Adopt => Self::Adopt(AdoptStep::read(fields)?),
@@ -217,7 +217,7 @@ impl Job {
 
 /// A job flattened into the fields of `status.operation`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fields {
+pub struct FlatJob {
     pub kind: OperationKind,
     pub step: Step,
     pub members: Vec<MemberId>,
@@ -225,7 +225,7 @@ pub struct Fields {
     pub restore_uid: Option<String>,
 }
 
-impl Fields {
+impl FlatJob {
     fn of(kind: OperationKind, step: Step) -> Self {
         Self {
             kind,
@@ -244,62 +244,62 @@ impl Fields {
 
 /// Converts the data of a step to and from its status fields.
 trait Data: Sized {
-    fn read(fields: &Fields) -> Option<Self>;
-    fn write(&self, fields: &mut Fields);
+    fn read(fields: &FlatJob) -> Option<Self>;
+    fn write(&self, fields: &mut FlatJob);
 }
 
 impl Data for Vec<MemberId> {
-    fn read(fields: &Fields) -> Option<Self> {
+    fn read(fields: &FlatJob) -> Option<Self> {
         Some(fields.members.clone()).filter(|members| !members.is_empty())
     }
 
-    fn write(&self, fields: &mut Fields) {
+    fn write(&self, fields: &mut FlatJob) {
         fields.members.clone_from(self);
     }
 }
 
 impl Data for MemberId {
-    fn read(fields: &Fields) -> Option<Self> {
+    fn read(fields: &FlatJob) -> Option<Self> {
         fields.members.first().copied()
     }
 
-    fn write(&self, fields: &mut Fields) {
+    fn write(&self, fields: &mut FlatJob) {
         fields.members = vec![*self];
     }
 }
 
-impl Data for Heir {
-    fn read(fields: &Fields) -> Option<Self> {
+impl Data for RecoveryTarget {
+    fn read(fields: &FlatJob) -> Option<Self> {
         let (new, source) = (MemberId::read(fields)?, fields.replaces?);
         Some(Self { new, source })
     }
 
-    fn write(&self, fields: &mut Fields) {
+    fn write(&self, fields: &mut FlatJob) {
         (fields.members, fields.replaces) = (vec![self.new], Some(self.source));
     }
 }
 
-impl Data for First {
-    fn read(fields: &Fields) -> Option<Self> {
+impl Data for RestoreTarget {
+    fn read(fields: &FlatJob) -> Option<Self> {
         let (new, before) = (MemberId::read(fields)?, fields.replaces);
         Some(Self { new, before })
     }
 
-    fn write(&self, fields: &mut Fields) {
+    fn write(&self, fields: &mut FlatJob) {
         (fields.members, fields.replaces) = (vec![self.new], self.before);
     }
 }
 
-impl Data for Ordered {
+impl Data for InPlaceTarget {
     /// An older CRD prunes the UID. The restore is then treated as deleted, and is rolled back or completed.
-    fn read(fields: &Fields) -> Option<Self> {
+    fn read(fields: &FlatJob) -> Option<Self> {
         Some(Self {
             new: MemberId::read(fields)?,
             restore_uid: fields.restore_uid.clone().unwrap_or_default(),
         })
     }
 
-    fn write(&self, fields: &mut Fields) {
+    fn write(&self, fields: &mut FlatJob) {
         fields.members = vec![self.new];
         fields.restore_uid = Some(self.restore_uid.clone());
     }

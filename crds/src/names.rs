@@ -258,8 +258,8 @@ pub fn scheduled_at(cluster: &str, incarnation: u16, backup: &str) -> Option<Tim
 
 /// The backup taken before an in-place restore. Deterministic, and unique per restore.
 pub fn safety_backup(cluster: &str, incarnation: u16, restore_uid: &str) -> String {
-    let order = restore_uid.split('-').next().unwrap_or_default();
-    format!("{cluster}-i{incarnation}-before-{order}")
+    let short_uid = restore_uid.split('-').next().unwrap_or_default();
+    format!("{cluster}-i{incarnation}-before-{short_uid}")
 }
 
 /// Whether the operator manages a Secret of this name for the cluster.
@@ -280,7 +280,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_id_holds_its_incarnation_and_its_number() {
+    fn member_id_encodes_incarnation_and_number() {
         let id = MemberId::new(2, 7);
         assert_eq!(id.0, 2 * (1 << 32) + 7);
         assert_eq!((id.incarnation(), id.number()), (2, 7));
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_a_small_cluster_read_well() {
+    fn derives_pod_host_and_secret_names() {
         let member = MemberId::new(1, 3);
         assert_eq!(pod("demo", member), "demo-1-3");
         assert_eq!(
@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scheduled_backup_says_when_it_was_due() {
+    fn scheduled_backup_name_round_trips() {
         let at: Timestamp = "2026-11-25T03:05:00Z".parse().unwrap();
         let name = scheduled_backup("demo", 2, at);
         assert_eq!(name, "demo-i2-202611250305");
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn our_own_secrets_are_told_from_a_users() {
+    fn recognizes_managed_secrets() {
         for own in ["demo-ca", "demo-client-tls", "demo-1-3-tls"] {
             assert!(is_own_secret("demo", own), "{own}");
         }

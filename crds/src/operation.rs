@@ -5,7 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::job::{Fields, Job, OperationKind, Step};
+use crate::job::{FlatJob, Job, OperationKind, Step};
 use crate::names::MemberId;
 
 /// The job in progress. A cluster has at most one.
@@ -74,7 +74,7 @@ pub(crate) fn read<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Operatio
         Option::deserialize(from)?.and_then(|stored: StoredOperation| {
             // Operators that predate `restoreUid` stored the UID in the ID.
             let in_id = stored.id.strip_prefix("restore-").map(str::to_owned);
-            let job = Job::read(&Fields {
+            let job = Job::read(&FlatJob {
                 kind: stored.kind,
                 step: stored.step,
                 members: stored.members,
@@ -98,7 +98,7 @@ mod tests {
     use crate::TaskStoreClusterStatus;
 
     /// Returns an operation with these fields before and after a round trip.
-    fn again(mut fields: Value) -> (Value, Value) {
+    fn round_trip(mut fields: Value) -> (Value, Value) {
         fields["startedAt"] = json!("2026-01-31T12:00:00Z");
         let status = json!({ "operation": fields });
         let status: TaskStoreClusterStatus = serde_json::from_value(status).expect("a status");
@@ -107,9 +107,9 @@ mod tests {
 
     /// Covers every format that a release has written.
     #[test]
-    fn every_stored_operation_is_read_and_written_as_it_was() {
+    fn stored_operations_round_trip() {
         let (one, two) = (json!({"members": [4]}), json!({"members": [4, 5]}));
-        let heir = json!({"members": [4], "replaces": 2});
+        let target = json!({"members": [4], "replaces": 2});
         let ordered = json!({"members": [4], "restoreUid": "uid"});
         let joins = "CreateMembers AddLearners CatchUp Promote HandOver Retire";
         for (kind, steps, data) in [
@@ -119,12 +119,12 @@ mod tests {
             ("ScaleOut", joins, &two),
             ("ScaleIn", "CloseBudget HandOver Remove Retire", &two),
             ("Replace", "Reserve", &json!({"replaces": 2})),
-            ("Replace", joins, &heir),
+            ("Replace", joins, &target),
             ("Rollout", "CloseBudget HandOver Restart Rejoin", &one),
-            ("Recover", "StopMembers Rewrite Start", &heir),
-            ("RecoverClaims", "Rewrite Start", &heir),
+            ("Recover", "StopMembers Rewrite Start", &target),
+            ("RecoverClaims", "Rewrite Start", &target),
             ("Restore", "Fill Start", &one),
-            ("Restore", "Fill Start", &heir),
+            ("Restore", "Fill Start", &target),
             ("RestoreInPlace", "Fill StopMembers Retire Start", &ordered),
         ] {
             for step in steps.split(' ') {
@@ -132,15 +132,15 @@ mod tests {
                 (fields["kind"], fields["step"]) = (json!(kind), json!(step));
                 (fields["id"], fields["deadline"]) =
                     (json!("restore-2"), json!("2026-01-31T12:10:00Z"));
-                let (stored, written) = again(fields);
+                let (stored, written) = round_trip(fields);
                 assert_eq!(written, stored);
             }
         }
     }
 
     #[test]
-    fn the_first_release_named_the_restore_in_the_id() {
-        let (mut stored, written) = again(json!({
+    fn reads_legacy_restore_uid_from_the_id() {
+        let (mut stored, written) = round_trip(json!({
             "id": "restore-uid-7", "kind": "RestoreInPlace", "step": "Retire", "members": [4],
         }));
         stored["restoreUid"] = json!("uid-7");
@@ -148,14 +148,14 @@ mod tests {
     }
 
     #[test]
-    fn a_step_without_its_data_or_of_another_job_is_no_operation() {
+    fn invalid_operation_reads_as_none() {
         for fields in [
             json!({"id": "a", "kind": "Recover", "step": "Rewrite", "members": [4]}),
             json!({"id": "a", "kind": "Rollout", "step": "Restart"}),
             json!({"id": "a", "kind": "ScaleOut", "step": "CatchUp"}),
             json!({"id": "a", "kind": "ScaleIn", "step": "Fill", "members": [4]}),
         ] {
-            assert_eq!(again(fields).1, Value::Null);
+            assert_eq!(round_trip(fields).1, Value::Null);
         }
     }
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
 /// The largest quantity, in billionths. Larger ones saturate.
-const MOST: i128 = i64::MAX as i128 * NANO;
+const NANO_MAX: i128 = i64::MAX as i128 * NANO;
 /// Billionths per unit, the finest precision of a quantity.
 const NANO: i128 = 1_000_000_000;
 /// Significant digits that are parsed exactly. With the largest suffix they still fit in 128 bits.
@@ -48,9 +48,9 @@ pub fn nano(text: &str) -> Option<i128> {
         (true, None) => 1,
         (false, factor) => factor
             .and_then(|factor| scaled.checked_mul(factor))
-            .unwrap_or(MOST),
+            .unwrap_or(NANO_MAX),
     };
-    Some(sign * amount.min(MOST))
+    Some(sign * amount.min(NANO_MAX))
 }
 
 /// Returns the factor of a suffix as powers of two and of ten.
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_form_of_a_quantity_is_read() {
+    fn parses_every_quantity_format() {
         for (text, expected) in [
             ("0", Some(0)),
             ("1", Some(1)),

@@ -14,7 +14,8 @@ The API version is `taskstore.dev/v1alpha1`, and all kinds are namespaced:
 [TaskStoreCluster](#taskstorecluster), [TaskStoreBackup](#taskstorebackup) and [TaskStoreRestore](#taskstorerestore).
 [Conditions](#conditions) and [their reasons](#condition-reasons) are listed at the end.
 
-`kubectl explain` shows the same descriptions. A rolling update recreates the pods one at a time, the leader last.
+`kubectl explain` shows the same descriptions. The number after `string` is its maximum length.
+A rolling update recreates the pods one at a time, the leader last.
 ";
 
 /// Fields of Kubernetes' own types, which are not expanded.
@@ -87,6 +88,7 @@ fn type_of(node: &Value) -> String {
         None => "quantity".to_owned(),
         Some("array") => format!("list of {}", type_of(&node["items"])),
         Some("string") if node["format"] == "date-time" => "timestamp".to_owned(),
+        Some("string") => format!("string ({})", node["maxLength"]),
         Some("object") if node["additionalProperties"].is_object() => "map".to_owned(),
         Some(kind) => kind.to_owned(),
     }

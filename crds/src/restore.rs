@@ -12,7 +12,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::conditions::{Course, Reason, set_order};
+use crate::conditions::{Kstatus, Reason, set_phase};
 use crate::destination::{Destination, Lineage};
 use crate::status::{Restored, whole_seconds};
 use crate::template::open_object;
@@ -75,7 +75,7 @@ pub struct TaskStoreRestoreSpec {
 
 impl TaskStoreRestoreSpec {
     /// Whether `restored` is the result that this spec requests.
-    pub fn asks_for(&self, restored: &Restored) -> bool {
+    pub fn is_satisfied_by(&self, restored: &Restored) -> bool {
         let is_backup =
             |name: &Option<String>| name.as_ref().is_none_or(|name| *name == restored.backup);
         let is_source = match &self.source.bucket {
@@ -126,7 +126,7 @@ pub struct BucketSource {
 
 /// Timestamps that the operator can parse. The API server accepts longer fractions and more offsets, and one object
 /// that fails to parse would break listing for its whole kind.
-pub(crate) const READABLE_TIME: &str =
+pub(crate) const TIME_PATTERN: &str =
     r"^[^.]*(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$";
 
 /// Target of a point-in-time restore.
@@ -140,7 +140,7 @@ pub struct RestoreUpto {
 
     /// Applies entries accepted up to this time, by the leader's clock. Optional. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(extend("pattern" = READABLE_TIME))]
+    #[schemars(extend("pattern" = TIME_PATTERN))]
     pub time: Option<Time>,
 }
 
@@ -190,11 +190,11 @@ pub struct InPlace {
 
     /// Backs the cluster up to its `spec.backup` destination just before stopping it, and does not proceed without that
     /// backup. Must be false after quorum loss, when no backup can be taken. Defaults to true. Immutable.
-    #[serde(default = "is_wanted")]
+    #[serde(default = "default_safety_backup")]
     pub safety_backup: bool,
 }
 
-fn is_wanted() -> bool {
+fn default_safety_backup() -> bool {
     true
 }
 
@@ -244,13 +244,13 @@ pub struct TaskStoreRestoreStatus {
 
 impl TaskStoreRestoreStatus {
     /// Derives the conditions from the phase.
-    pub fn told(mut self, generation: Option<i64>, now: Timestamp) -> Self {
-        let (reason, words) = match self.phase {
+    pub fn with_conditions(mut self, generation: Option<i64>, now: Timestamp) -> Self {
+        let (reason, text) = match self.phase {
             RestorePhase::Pending => (Reason::Pending, "the restore has not started"),
             RestorePhase::Restoring => (Reason::Restoring, "a member is restoring the backup"),
             RestorePhase::BackingUp => {
-                let words = "taking a safety backup before the restore";
-                (Reason::BackingUp, words)
+                let text = "taking a safety backup before the restore";
+                (Reason::BackingUp, text)
             }
             RestorePhase::Stopping => (Reason::Stopping, "stopping the cluster's old pods"),
             RestorePhase::Starting => (
@@ -263,18 +263,18 @@ impl TaskStoreRestoreStatus {
             ),
             RestorePhase::Failed => (Reason::Failed, "the restore failed"),
         };
-        let course = match self.phase {
-            RestorePhase::Completed => Course::Done,
-            RestorePhase::Failed => Course::Stalled,
-            _ => Course::UnderWay,
+        let kstatus = match self.phase {
+            RestorePhase::Completed => Kstatus::Current,
+            RestorePhase::Failed => Kstatus::Stalled,
+            _ => Kstatus::InProgress,
         };
-        let words = self.message.as_deref().unwrap_or(words);
+        let text = self.message.as_deref().unwrap_or(text);
         let now = Time(now);
-        set_order(
+        set_phase(
             &mut self.conditions,
-            course,
+            kstatus,
             reason,
-            words,
+            text,
             generation,
             &now,
         );

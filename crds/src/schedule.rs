@@ -19,7 +19,7 @@ const YEARS_AHEAD: i16 = 4;
 
 /// The part of a schedule that is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Malformed {
+pub enum ScheduleError {
     /// Not five valid cron fields, or a date that never occurs, such as 30 February.
     Fields,
     /// Not an IANA time zone.
@@ -27,7 +27,7 @@ pub enum Malformed {
 }
 
 impl Schedule {
-    pub fn parse(fields: &str, zone: &str) -> Result<Self, Malformed> {
+    pub fn parse(fields: &str, zone: &str) -> Result<Self, ScheduleError> {
         let parse = |zone: &str| {
             parse_crontab(&format!("{fields} {zone}")).map(|table| Self {
                 table,
@@ -37,9 +37,9 @@ impl Schedule {
         };
         let comes = |parsed: &Self| parsed.next_after(Timestamp::UNIX_EPOCH).is_some();
         if !parse("UTC").is_ok_and(|parsed| comes(&parsed)) {
-            return Err(Malformed::Fields);
+            return Err(ScheduleError::Fields);
         }
-        parse(zone).map_err(|_| Malformed::Zone)
+        parse(zone).map_err(|_| ScheduleError::Zone)
     }
 
     /// Returns the first run after `after`, or `None` if there is none within four years.
@@ -123,25 +123,25 @@ mod tests {
     }
 
     #[test]
-    fn a_schedule_is_five_fields_in_a_zone_that_is_there() {
+    fn requires_five_valid_fields_and_a_known_zone() {
         for (fields, zone, expected) in [
             ("0 3 * * *", "UTC", None),
             ("*/5 0-6 1,15 JAN-JUN mon", "Europe/Berlin", None),
             ("0 3 L * *", "America/New_York", None),
             ("0 3 29 2 *", "UTC", None),
-            ("0 3 30 2 *", "UTC", Some(Malformed::Fields)),
-            ("60 3 * * *", "UTC", Some(Malformed::Fields)),
-            ("0 3 * *", "UTC", Some(Malformed::Fields)),
-            ("0 3 * * * *", "UTC", Some(Malformed::Fields)),
-            ("0 3 * * *", "Mars/Base", Some(Malformed::Zone)),
+            ("0 3 30 2 *", "UTC", Some(ScheduleError::Fields)),
+            ("60 3 * * *", "UTC", Some(ScheduleError::Fields)),
+            ("0 3 * *", "UTC", Some(ScheduleError::Fields)),
+            ("0 3 * * * *", "UTC", Some(ScheduleError::Fields)),
+            ("0 3 * * *", "Mars/Base", Some(ScheduleError::Zone)),
         ] {
-            let refused = Schedule::parse(fields, zone).err();
-            assert_eq!(refused, expected, "{fields} {zone}");
+            let rejected = Schedule::parse(fields, zone).err();
+            assert_eq!(rejected, expected, "{fields} {zone}");
         }
     }
 
     #[test]
-    fn a_last_day_comes_in_december_too() {
+    fn finds_last_days_in_december() {
         for (fields, after, expected) in [
             ("0 3 L * *", "2026-11-30T03:00:00Z", "2026-12-31T03:00:00Z"),
             ("0 3 L * *", "2026-12-31T03:00:00Z", "2027-01-31T03:00:00Z"),
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn of_what_was_missed_only_the_last_counts() {
+    fn missed_runs_coalesce_into_the_last() {
         let rows = [
             // The columns are: fields, zone, since, now, last.
             (

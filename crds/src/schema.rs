@@ -12,7 +12,7 @@ use crate::backup::TaskStoreBackup;
 use crate::cluster::TaskStoreCluster;
 use crate::conditions::MESSAGE_CHARS_MAX;
 use crate::restore::TaskStoreRestore;
-use crate::schedule::patterns::written_out;
+use crate::schedule::patterns::expand_patterns;
 use crate::validate::{RULES, Scope, restore};
 
 /// Limits for fields that declare none, such as those of embedded Kubernetes types.
@@ -21,7 +21,7 @@ const LIST_ITEMS_MAX: u64 = 256;
 const MAP_ENTRIES_MAX: u64 = 64;
 
 /// The largest integer that JSON numbers represent exactly.
-const WHOLE_NUMBER_MAX: i64 = (1 << 53) - 1;
+const SAFE_INTEGER_MAX: i64 = (1 << 53) - 1;
 
 /// Matches non-negative quantities in string form. Numbers get a minimum instead.
 const QUANTITY_PATTERN: &str =
@@ -54,7 +54,7 @@ pub fn definitions() -> [Definition; 3] {
 }
 
 pub fn cluster_crd() -> Value {
-    let mut crd = fitted::<TaskStoreCluster>();
+    let mut crd = adapted::<TaskStoreCluster>();
     let schema = schema_of(&mut crd);
     schema["x-kubernetes-validations"] = rules(Scope::Object);
     schema["properties"]["spec"]["x-kubernetes-validations"] = rules(Scope::Spec);
@@ -68,13 +68,13 @@ pub fn cluster_crd() -> Value {
         {"required": ["certificate"], "not": {"required": ["namespace"]}},
     ]);
     for list in ["requests", "limits"] {
-        list_resources(&mut spec["resources"]["properties"][list]);
+        resource_list(&mut spec["resources"]["properties"][list]);
     }
     sorted(crd)
 }
 
 fn backup_crd() -> Value {
-    let mut crd = fitted::<TaskStoreBackup>();
+    let mut crd = adapted::<TaskStoreBackup>();
     schema_of(&mut crd)["properties"]["spec"]["x-kubernetes-validations"] = json!([
         {"rule": IMMUTABLE, "message": "spec is immutable: create a new TaskStoreBackup instead"},
     ]);
@@ -82,7 +82,7 @@ fn backup_crd() -> Value {
 }
 
 fn restore_crd() -> Value {
-    let mut crd = fitted::<TaskStoreRestore>();
+    let mut crd = adapted::<TaskStoreRestore>();
     let once = json!({"rule": IMMUTABLE, "message": "spec is immutable: create a new TaskStoreRestore instead"});
     let others = restore::RULES.iter();
     let others = others.map(|rule| json!({"rule": rule.cel, "message": rule.message}));
@@ -91,10 +91,10 @@ fn restore_crd() -> Value {
     sorted(crd)
 }
 
-fn fitted<K: CustomResourceExt>() -> Value {
+fn adapted<K: CustomResourceExt>() -> Value {
     let mut crd = serde_json::to_value(K::crd()).expect("a CRD is plain JSON");
     let schema = schema_of(&mut crd);
-    fit(schema);
+    adapt(schema);
     // Without this default, Flux and other tools would report an object as done before the operator has seen it.
     schema["properties"]["status"]["default"] = json!({"observedGeneration": -1});
     crd
@@ -103,7 +103,7 @@ fn fitted<K: CustomResourceExt>() -> Value {
 /// Turns a map of quantities into an object whose `cpu` may be a fraction, as in a pod. `x-kubernetes-int-or-string`
 /// does not allow fractions, so `cpu` has no type. CEL rules cannot see fields without a type, so the other fields keep
 /// theirs.
-fn list_resources(node: &mut Value) {
+fn resource_list(node: &mut Value) {
     let quantity = node["additionalProperties"].take();
     let number_or_text = json!({
         "x-kubernetes-preserve-unknown-fields": true,
@@ -117,9 +117,9 @@ fn list_resources(node: &mut Value) {
         "minProperties": 1,
         "maxProperties": 0,
     });
-    let entry = |schema: &Value, words: &str| {
+    let entry = |schema: &Value, text: &str| {
         let mut schema = schema.clone();
-        schema["description"] = json!(format!("{words} Optional. Mutable."));
+        schema["description"] = json!(format!("{text} Optional. Mutable."));
         schema
     };
     node["properties"] = json!({
@@ -142,7 +142,7 @@ fn rules(scope: Scope) -> Value {
         .iter()
         .filter(|rule| rule.scope == scope)
         .map(|rule| {
-            let mut entry = json!({"rule": written_out(rule.cel), "message": rule.message});
+            let mut entry = json!({"rule": expand_patterns(rule.cel), "message": rule.message});
             // The schema does not list metadata.name, so the API server would reject a fieldPath to it.
             if let Some(path) = rule.field.strip_prefix("spec") {
                 let from = match scope {
@@ -157,25 +157,25 @@ fn rules(scope: Scope) -> Value {
 }
 
 /// Adapts a schema recursively, parents first.
-fn fit(schema: &mut Value) {
+fn adapt(schema: &mut Value) {
     let Some(node) = schema.as_object_mut() else {
         return;
     };
     node.remove("nullable");
-    whole_numbers(node);
-    bound(node);
-    default_of_object(node);
+    limit_integers(node);
+    limit_size(node);
+    default_to_empty_object(node);
     if let Some(properties) = node.get_mut("properties").and_then(Value::as_object_mut) {
         for (key, child) in properties {
             if key == "message" && child.get("maxLength").is_none() {
                 child["maxLength"] = json!(MESSAGE_CHARS_MAX);
             }
-            fit(child);
+            adapt(child);
         }
     }
     for key in ["items", "additionalProperties"] {
         if let Some(child) = node.get_mut(key) {
-            fit(child);
+            adapt(child);
         }
     }
 }
@@ -183,7 +183,7 @@ fn fit(schema: &mut Value) {
 /// Limits every integer and normalizes its format. Otherwise the API server would store numbers that overflow our
 /// types, and one such object breaks listing for all. Limits have no decimal point: the API server returns `minimum:
 /// 1.0` as `1`, which GitOps tools report as a permanent diff.
-fn whole_numbers(node: &mut Map<String, Value>) {
+fn limit_integers(node: &mut Map<String, Value>) {
     let format = match node.get("format").and_then(Value::as_str) {
         Some("uint8" | "uint16") => Some("int32"),
         Some("uint32" | "uint64") => Some("int64"),
@@ -198,16 +198,16 @@ fn whole_numbers(node: &mut Map<String, Value>) {
         }
     }
     if node.get("type") == Some(&json!("integer")) {
-        let most = match node.get("format").and_then(Value::as_str) {
+        let max = match node.get("format").and_then(Value::as_str) {
             Some("int32") => i64::from(i32::MAX),
-            _ => WHOLE_NUMBER_MAX,
+            _ => SAFE_INTEGER_MAX,
         };
-        node.entry("minimum").or_insert(json!(-most));
-        node.entry("maximum").or_insert(json!(most));
+        node.entry("minimum").or_insert(json!(-max));
+        node.entry("maximum").or_insert(json!(max));
     }
 }
 
-fn bound(node: &mut Map<String, Value>) {
+fn limit_size(node: &mut Map<String, Value>) {
     if node.get("x-kubernetes-int-or-string") == Some(&json!(true)) {
         node.remove("type");
         node.insert("pattern".into(), json!(QUANTITY_PATTERN));
@@ -229,7 +229,7 @@ fn bound(node: &mut Map<String, Value>) {
         }
         return;
     }
-    let (key, most) = match node.get("type").and_then(Value::as_str) {
+    let (key, max) = match node.get("type").and_then(Value::as_str) {
         Some("string") if !node.contains_key("enum") && !node.contains_key("format") => {
             ("maxLength", STRING_CHARS_MAX)
         }
@@ -239,12 +239,12 @@ fn bound(node: &mut Map<String, Value>) {
         }
         _ => return,
     };
-    node.entry(key).or_insert(json!(most));
+    node.entry(key).or_insert(json!(max));
 }
 
 /// Sets the default of objects to `{}`, so that the API server fills in each field's own default, even if the user
 /// sets only some of them.
-fn default_of_object(node: &mut Map<String, Value>) {
+fn default_to_empty_object(node: &mut Map<String, Value>) {
     match node.get("default") {
         Some(Value::Null) => _ = node.remove("default"),
         Some(Value::Object(_)) if node.contains_key("properties") => {

@@ -232,7 +232,7 @@ pub fn whole_seconds(unix_ms: i64) -> Time {
 
 /// Whether `written` is certainly before `at`. Kubernetes stores whole seconds, so times within one second cannot be
 /// ordered.
-pub fn is_over(written: jiff::Timestamp, at: jiff::Timestamp) -> bool {
+pub fn is_before(written: jiff::Timestamp, at: jiff::Timestamp) -> bool {
     written.as_second() < at.as_second()
 }
 
@@ -453,7 +453,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_is_the_same_after_it_was_written() {
+    fn whole_seconds_round_trip() {
         for unix_ms in [0, 1, 999, 1_769_860_800_123, -1] {
             let moment = whole_seconds(unix_ms);
             let written = serde_json::to_string(&moment).expect("a time is JSON");

@@ -42,7 +42,7 @@ pub struct TemplateMetadata {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unreadable {
+pub struct PodSpecError {
     /// Path of the field below `spec.template.spec`.
     pub path: String,
     pub why: String,
@@ -55,9 +55,9 @@ impl TemplateMetadata {
 }
 
 impl PodTemplate {
-    pub fn pod_spec(&self) -> Result<PodSpec, Unreadable> {
+    pub fn pod_spec(&self) -> Result<PodSpec, PodSpecError> {
         serde_path_to_error::deserialize(Value::Object(self.spec.clone())).map_err(|error| {
-            Unreadable {
+            PodSpecError {
                 path: error.path().to_string(),
                 why: error.into_inner().to_string(),
             }

@@ -22,13 +22,13 @@ use kube::ResourceExt;
 
 use crate::cluster::TaskStoreCluster;
 use crate::names::{CLUSTER_NAME_CHARS_MAX, is_own_secret};
-use crate::schedule::Malformed;
+use crate::schedule::ScheduleError;
 use crate::{duration, quantity};
 
 /// Four segments, because a snapshot is taken at a quarter of the budget.
 pub const LOG_BUDGET_BYTES_MIN: u64 = 256 << 20;
 /// Disk space reserved for the on-disk state, in addition to the log and snapshots.
-const IMAGE_ROOM_BYTES: u64 = 512 << 20;
+const STATE_BYTES_MIN: u64 = 512 << 20;
 
 /// A member or kubelet can take this long to restart, so a shorter delay would replace healthy members.
 pub const REPLACEMENT_AFTER_SECONDS_MIN: u64 = 10;
@@ -39,7 +39,7 @@ pub const REPLACEMENTS_PER_HOUR_MAX: i32 = 10;
 fn volume_bytes_min(log_budget_bytes: u64) -> u64 {
     log_budget_bytes
         .saturating_mul(2)
-        .saturating_add(IMAGE_ROOM_BYTES)
+        .saturating_add(STATE_BYTES_MIN)
 }
 
 /// A violated rule: the path of the field, and how to fix it.
@@ -57,12 +57,12 @@ impl std::fmt::Display for Violation {
 
 impl Violation {
     /// Whether the violation blocks only backups.
-    fn is_of_backups(&self) -> bool {
-        self.field.starts_with(OF_BACKUPS)
+    fn is_about_backups(&self) -> bool {
+        self.field.starts_with(BACKUP_FIELDS)
     }
 }
 
-const OF_BACKUPS: &str = "spec.backup.";
+const BACKUP_FIELDS: &str = "spec.backup.";
 
 /// The schema node that a rule is attached to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,18 +80,18 @@ pub struct Rule {
     pub cel: &'static str,
     pub message: &'static str,
     /// The same check in Rust. `old` is set only on updates.
-    keeps: fn(new: &TaskStoreCluster, old: Option<&TaskStoreCluster>) -> bool,
+    is_valid: fn(new: &TaskStoreCluster, old: Option<&TaskStoreCluster>) -> bool,
 }
 
 /// Until the store is initialized its volumes hold no data, so `spec.storage` can still be corrected.
-fn has_begun(cluster: &TaskStoreCluster) -> bool {
+fn is_initialized(cluster: &TaskStoreCluster) -> bool {
     let status = cluster.status.as_ref();
     let identity = status.and_then(|status| status.identity.as_ref());
     identity.is_some_and(|identity| identity.initialized)
 }
 
 /// A CEL rule that applies only once the store is initialized.
-macro_rules! once_begun {
+macro_rules! once_initialized {
     ($rule:literal) => {
         concat!(
             "!has(oldSelf.status) || !has(oldSelf.status.identity) || !oldSelf.status.identity.initialized || (",
@@ -109,28 +109,28 @@ pub const RULES: &[Rule] = &[
         field: "metadata.name",
         cel: "size(self.metadata.name) <= 46",
         message: "metadata.name must be at most 46 characters: pod and Service names are derived from it and limited to 63",
-        keeps: |new, _| new.name_any().chars().count() <= CLUSTER_NAME_CHARS_MAX,
+        is_valid: |new, _| new.name_any().chars().count() <= CLUSTER_NAME_CHARS_MAX,
     },
     Rule {
         scope: Scope::Object,
         field: "metadata.name",
         cel: "self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",
         message: "metadata.name must be a DNS label that starts with a letter (a-z, 0-9 and '-'): Services are named after it",
-        keeps: |new, _| is_service_name(&new.name_any()),
+        is_valid: |new, _| is_service_name(&new.name_any()),
     },
     Rule {
         scope: Scope::Object,
         field: "metadata.name",
         cel: "!self.metadata.name.endsWith('-peers')",
         message: "metadata.name must not end with '-peers': it could collide with another cluster's headless Service",
-        keeps: |new, _| !new.name_any().ends_with("-peers"),
+        is_valid: |new, _| !new.name_any().ends_with("-peers"),
     },
     Rule {
         scope: Scope::Object,
         field: "spec.tls.secretName",
         cel: "!has(self.spec.tls) || !has(self.spec.tls.secretName) || !self.spec.tls.secretName.startsWith(self.metadata.name) || !self.spec.tls.secretName.substring(size(self.metadata.name)).matches('^-(ca|client-tls|[0-9]+-[0-9]+-tls)$')",
         message: "spec.tls.secretName must not be a Secret that the operator manages for this cluster; omit it to use the cluster's own CA",
-        keeps: |new, _| {
+        is_valid: |new, _| {
             let secret = new.spec.tls.secret_name.as_deref();
             !secret.is_some_and(|secret| is_own_secret(&new.name_any(), secret))
         },
@@ -140,21 +140,21 @@ pub const RULES: &[Rule] = &[
         field: "spec.replicas",
         cel: "self.replicas in [0, 1, 3, 5, 7]",
         message: "replicas must be 1, 3, 5 or 7: an even number of voters tolerates no more failures than the odd number below it",
-        keeps: |new, _| [0, 1, 3, 5, 7].contains(&new.spec.replicas),
+        is_valid: |new, _| [0, 1, 3, 5, 7].contains(&new.spec.replicas),
     },
     Rule {
         scope: Scope::Spec,
         field: "spec.replicas",
         cel: "self.replicas != 0",
         message: "replicas must not be 0: to stop all members and keep their volumes, set spec.hibernated to true",
-        keeps: |new, _| new.spec.replicas != 0,
+        is_valid: |new, _| new.spec.replicas != 0,
     },
     Rule {
         scope: Scope::Spec,
         field: "spec.storage.logBudget",
         cel: "isQuantity(string(self.storage.logBudget)) && quantity(string(self.storage.logBudget)).compareTo(quantity('256Mi')) >= 0",
         message: "storage.logBudget must be a quantity of at least 256Mi: a member's log needs four segments of 64Mi",
-        keeps: |new, _| {
+        is_valid: |new, _| {
             quantity::units(&new.spec.storage.log_budget)
                 .is_some_and(|bytes| bytes >= LOG_BUDGET_BYTES_MIN)
         },
@@ -164,7 +164,7 @@ pub const RULES: &[Rule] = &[
         field: "spec.storage.size",
         cel: "isQuantity(string(self.storage.size)) && (!isQuantity(string(self.storage.logBudget)) || quantity(string(self.storage.size)).compareTo(quantity(string(self.storage.logBudget)).add(quantity(string(self.storage.logBudget))).add(quantity('512Mi'))) >= 0)",
         message: "storage.size must be a quantity of at least twice storage.logBudget plus 512Mi: snapshots need as much space as the log, and the on-disk state needs the rest",
-        keeps: |new, _| {
+        is_valid: |new, _| {
             let storage = &new.spec.storage;
             match (
                 quantity::units(&storage.size),
@@ -179,12 +179,12 @@ pub const RULES: &[Rule] = &[
     Rule {
         scope: Scope::Object,
         field: "spec.storage.size",
-        cel: once_begun!(
+        cel: once_initialized!(
             "!isQuantity(string(self.spec.storage.size)) || !isQuantity(string(oldSelf.spec.storage.size)) || quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.spec.storage.size))) >= 0"
         ),
         message: "storage.size cannot be decreased: to shrink the volumes, restore a backup into a new cluster",
-        keeps: |new, old| {
-            old.filter(|old| has_begun(old)).is_none_or(|old| {
+        is_valid: |new, old| {
+            old.filter(|old| is_initialized(old)).is_none_or(|old| {
                 quantity::compare(&new.spec.storage.size, &old.spec.storage.size)
                     != Some(Ordering::Less)
             })
@@ -193,34 +193,34 @@ pub const RULES: &[Rule] = &[
     Rule {
         scope: Scope::Object,
         field: "spec.storage.className",
-        cel: once_begun!(
+        cel: once_initialized!(
             "has(self.spec.storage.className) == has(oldSelf.spec.storage.className) && (!has(self.spec.storage.className) || self.spec.storage.className == oldSelf.spec.storage.className)"
         ),
         message: "storage.className is immutable once the store is initialized: to change it, restore a backup into a new cluster",
-        keeps: |new, old| {
-            let old = old.filter(|old| has_begun(old));
+        is_valid: |new, old| {
+            let old = old.filter(|old| is_initialized(old));
             old.is_none_or(|old| new.spec.storage.class_name == old.spec.storage.class_name)
         },
     },
     Rule {
         scope: Scope::Object,
         field: "spec.storage.accessMode",
-        cel: once_begun!("self.spec.storage.accessMode == oldSelf.spec.storage.accessMode"),
+        cel: once_initialized!("self.spec.storage.accessMode == oldSelf.spec.storage.accessMode"),
         message: "storage.accessMode is immutable once the store is initialized: to change it, restore a backup into a new cluster",
-        keeps: |new, old| {
-            let old = old.filter(|old| has_begun(old));
+        is_valid: |new, old| {
+            let old = old.filter(|old| is_initialized(old));
             old.is_none_or(|old| new.spec.storage.access_mode == old.spec.storage.access_mode)
         },
     },
     Rule {
         scope: Scope::Object,
         field: "spec.storage.logBudget",
-        cel: once_begun!(
+        cel: once_initialized!(
             "!isQuantity(string(self.spec.storage.logBudget)) || !isQuantity(string(oldSelf.spec.storage.logBudget)) || quantity(string(self.spec.storage.logBudget)).compareTo(quantity(string(oldSelf.spec.storage.logBudget))) == 0"
         ),
         message: "storage.logBudget is immutable once the store is initialized: to change it, restore a backup into a new cluster",
-        keeps: |new, old| {
-            old.filter(|old| has_begun(old)).is_none_or(|old| {
+        is_valid: |new, old| {
+            old.filter(|old| is_initialized(old)).is_none_or(|old| {
                 let order =
                     quantity::compare(&new.spec.storage.log_budget, &old.spec.storage.log_budget);
                 order.is_none_or(Ordering::is_eq)
@@ -232,21 +232,23 @@ pub const RULES: &[Rule] = &[
         field: "spec.restoredBy",
         cel: "has(self.restoredBy) == has(oldSelf.restoredBy) && (!has(self.restoredBy) || self.restoredBy == oldSelf.restoredBy)",
         message: "restoredBy is immutable: it only applies when a cluster first starts",
-        keeps: |new, old| old.is_none_or(|old| new.spec.restored_by == old.spec.restored_by),
+        is_valid: |new, old| old.is_none_or(|old| new.spec.restored_by == old.spec.restored_by),
     },
     Rule {
         scope: Scope::Spec,
         field: "spec.recovery.fromClaims",
         cel: "!has(self.restoredBy) || !has(self.recovery.fromClaims) || size(self.recovery.fromClaims) == 0",
         message: "recovery.fromClaims is not allowed with restoredBy: a cluster starts from either existing volumes or a backup",
-        keeps: |new, _| new.spec.restored_by.is_none() || new.spec.recovery.from_claims.is_empty(),
+        is_valid: |new, _| {
+            new.spec.restored_by.is_none() || new.spec.recovery.from_claims.is_empty()
+        },
     },
     Rule {
         scope: Scope::Spec,
         field: "spec.backup.drillEvery",
         cel: "!has(self.backup) || (self.backup.drillEvery.matches('^([0-9]{1,5}h)?([0-9]{1,5}m)?([0-9]{1,5}s)?$') && duration(self.backup.drillEvery) >= duration('1m') && duration(self.backup.drillEvery) <= duration('8760h'))",
         message: "backup.drillEvery must be a duration from 1m to 8760h, such as 30m or 24h (units: h, m, s)",
-        keeps: |new, _| {
+        is_valid: |new, _| {
             backup::of(new).is_none_or(|policy| {
                 duration::seconds(&policy.drill_every)
                     .is_some_and(|seconds| (60..=8_760 * 3600).contains(&seconds))
@@ -258,7 +260,7 @@ pub const RULES: &[Rule] = &[
         field: "spec.replacement.after",
         cel: "self.replacement.after != '' && self.replacement.after.matches('^([0-9]{1,5}h)?([0-9]{1,5}m)?([0-9]{1,5}s)?$') && duration(self.replacement.after) >= duration('10s') && duration(self.replacement.after) <= duration('24h')",
         message: "replacement.after must be a duration from 10s to 24h, such as 90s or 1h30m (units: h, m, s)",
-        keeps: |new, _| {
+        is_valid: |new, _| {
             duration::seconds(&new.spec.replacement.after).is_some_and(|seconds| {
                 (REPLACEMENT_AFTER_SECONDS_MIN..=REPLACEMENT_AFTER_SECONDS_MAX).contains(&seconds)
             })
@@ -269,7 +271,7 @@ pub const RULES: &[Rule] = &[
         field: "spec.replacement.maxPerHour",
         cel: "self.replacement.maxPerHour >= 1 && self.replacement.maxPerHour <= 10",
         message: "replacement.maxPerHour must be between 1 and 10",
-        keeps: |new, _| {
+        is_valid: |new, _| {
             (1..=REPLACEMENTS_PER_HOUR_MAX).contains(&new.spec.replacement.max_per_hour)
         },
     },
@@ -278,21 +280,21 @@ pub const RULES: &[Rule] = &[
         field: "spec.resources.requests",
         cel: "!has(self.resources.requests.memory) || !has(self.resources.limits) || !has(self.resources.limits.memory) || !isQuantity(string(self.resources.requests.memory)) || !isQuantity(string(self.resources.limits.memory)) || quantity(string(self.resources.requests.memory)).compareTo(quantity(string(self.resources.limits.memory))) <= 0",
         message: "resources.requests: memory must not exceed resources.limits",
-        keeps: |new, _| resources::is_within_limit(&new.spec.resources, "memory"),
+        is_valid: |new, _| resources::is_within_limit(&new.spec.resources, "memory"),
     },
     Rule {
         scope: Scope::Spec,
         field: "spec.resources.requests",
         cel: "!has(self.resources.requests.ephemeral__dash__storage) || !has(self.resources.limits) || !has(self.resources.limits.ephemeral__dash__storage) || !isQuantity(string(self.resources.requests.ephemeral__dash__storage)) || !isQuantity(string(self.resources.limits.ephemeral__dash__storage)) || quantity(string(self.resources.requests.ephemeral__dash__storage)).compareTo(quantity(string(self.resources.limits.ephemeral__dash__storage))) <= 0",
         message: "resources.requests: ephemeral-storage must not exceed resources.limits",
-        keeps: |new, _| resources::is_within_limit(&new.spec.resources, "ephemeral-storage"),
+        is_valid: |new, _| resources::is_within_limit(&new.spec.resources, "ephemeral-storage"),
     },
     Rule {
         scope: Scope::Spec,
         field: "spec.backup.destination.url",
         cel: "!has(self.backup) || self.backup.destination.url.matches('^((s3|gs|azure)://(.|\\n)+|file:///backups(/[0-9A-Za-z_-][0-9A-Za-z._-]*)*)$')",
         message: "backup.destination.url must be s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///backups/path",
-        keeps: |new, _| {
+        is_valid: |new, _| {
             let url = backup::of(new).map(|policy| policy.destination.url.as_str());
             url.is_none_or(backup::is_url)
         },
@@ -302,8 +304,8 @@ pub const RULES: &[Rule] = &[
         field: "spec.backup.destination.account",
         cel: "!has(self.backup) || (self.backup.destination.url.startsWith('azure://') ? has(self.backup.destination.account) || has(self.backup.destination.credentials) : !has(self.backup.destination.account))",
         message: "backup.destination.account is required for azure:// unless the credentials Secret provides it, and not allowed otherwise",
-        keeps: |new, _| {
-            backup::of(new).is_none_or(|policy| backup::has_its_account(&policy.destination))
+        is_valid: |new, _| {
+            backup::of(new).is_none_or(|policy| backup::has_valid_account(&policy.destination))
         },
     },
     Rule {
@@ -311,8 +313,8 @@ pub const RULES: &[Rule] = &[
         field: "spec.backup.destination.volumeClaim",
         cel: "!has(self.backup) || has(self.backup.destination.volumeClaim) == self.backup.destination.url.startsWith('file://')",
         message: "backup.destination.volumeClaim is required for file:// and not allowed otherwise",
-        keeps: |new, _| {
-            backup::of(new).is_none_or(|policy| backup::has_its_volume(&policy.destination))
+        is_valid: |new, _| {
+            backup::of(new).is_none_or(|policy| backup::has_valid_volume(&policy.destination))
         },
     },
     Rule {
@@ -320,8 +322,8 @@ pub const RULES: &[Rule] = &[
         field: "spec.backup.destination.endpoint",
         cel: "!has(self.backup) || !has(self.backup.destination.endpoint) || (self.backup.destination.endpoint.matches('^https?://[^/?#@]+/?$') && !self.backup.destination.url.startsWith('file://'))",
         message: "backup.destination.endpoint must be http(s)://host[:port], and is not allowed for file://",
-        keeps: |new, _| {
-            backup::of(new).is_none_or(|policy| backup::has_good_endpoint(&policy.destination))
+        is_valid: |new, _| {
+            backup::of(new).is_none_or(|policy| backup::has_valid_endpoint(&policy.destination))
         },
     },
     Rule {
@@ -329,7 +331,7 @@ pub const RULES: &[Rule] = &[
         field: "spec.backup.destination.encryptionKeys",
         cel: "!has(self.backup) || !has(self.backup.destination.encryptionKeys) || !has(self.backup.destination.credentials) || self.backup.destination.encryptionKeys.name != self.backup.destination.credentials.name",
         message: "backup.destination.encryptionKeys must be a different Secret from credentials: every value in it is used as a key",
-        keeps: |new, _| {
+        is_valid: |new, _| {
             backup::of(new).is_none_or(|policy| {
                 let keys = policy.destination.encryption_keys.as_ref();
                 keys.is_none() || keys != policy.destination.credentials.as_ref()
@@ -341,21 +343,21 @@ pub const RULES: &[Rule] = &[
         field: "spec.backup.schedule",
         cel: "!has(self.backup) || (self.backup.schedule.matches('$fields') && !self.backup.schedule.matches('$backwards'))",
         message: "backup.schedule must be a cron expression with five fields, such as 0 3 * * *: minute 0-59, hour 0-23, day of month 1-31, month 1-12 or JAN-DEC, day of week 0-7 or SUN-SAT; ranges must ascend, and the date must exist",
-        keeps: |new, _| backup::malformed(new) != Some(Malformed::Fields),
+        is_valid: |new, _| backup::schedule_error(new) != Some(ScheduleError::Fields),
     },
     Rule {
         scope: Scope::Spec,
         field: "spec.backup.timeZone",
         cel: "!has(self.backup) || self.backup.timeZone.matches('$zones')",
         message: "backup.timeZone must be an IANA time zone, such as Europe/Berlin or UTC",
-        keeps: |new, _| backup::malformed(new) != Some(Malformed::Zone),
+        is_valid: |new, _| backup::schedule_error(new) != Some(ScheduleError::Zone),
     },
     Rule {
         scope: Scope::Spec,
         field: "spec.backup.keep.count",
         cel: "!has(self.backup) || (self.backup.keep.count >= 1 && self.backup.keep.count <= 1000)",
         message: "backup.keep.count must be between 1 and 1000",
-        keeps: |new, _| {
+        is_valid: |new, _| {
             backup::of(new).is_none_or(|policy| (1..=BACKUPS_KEPT_MAX).contains(&policy.keep.count))
         },
     },
@@ -364,7 +366,7 @@ pub const RULES: &[Rule] = &[
         field: "spec.backup.keep.days",
         cel: "!has(self.backup) || !has(self.backup.keep.days) || (self.backup.keep.days >= 1 && self.backup.keep.days <= 3650)",
         message: "backup.keep.days must be between 1 and 3650",
-        keeps: |new, _| {
+        is_valid: |new, _| {
             let days = backup::of(new).and_then(|policy| policy.keep.days);
             days.is_none_or(|days| (1..=BACKUP_DAYS_MAX).contains(&days))
         },
@@ -374,7 +376,7 @@ pub const RULES: &[Rule] = &[
         field: "spec.backup.bytesPerSecondMax",
         cel: "!has(self.backup) || !has(self.backup.bytesPerSecondMax) || (isQuantity(string(self.backup.bytesPerSecondMax)) && quantity(string(self.backup.bytesPerSecondMax)).compareTo(quantity('64Ki')) >= 0)",
         message: "backup.bytesPerSecondMax must be a quantity of at least 64Ki",
-        keeps: |new, _| {
+        is_valid: |new, _| {
             let bound = backup::of(new).and_then(|policy| policy.bytes_per_second_max.as_ref());
             bound.is_none_or(|bound| {
                 quantity::units(bound).is_some_and(|bytes| bytes >= BACKUP_BYTES_PER_SECOND_MIN)
@@ -398,16 +400,16 @@ pub fn validate(new: &TaskStoreCluster, old: Option<&TaskStoreCluster>) -> Vec<V
 }
 
 /// Returns the violations that block reconciliation. Invalid backup settings do not.
-pub fn obstacles(cluster: &TaskStoreCluster) -> Vec<Violation> {
+pub fn blocking_violations(cluster: &TaskStoreCluster) -> Vec<Violation> {
     let mut violations = validate(cluster, None);
-    violations.retain(|violation| !violation.is_of_backups());
+    violations.retain(|violation| !violation.is_about_backups());
     violations
 }
 
 /// Returns the violations that block only backups.
-pub fn obstacles_to_backups(cluster: &TaskStoreCluster) -> Vec<Violation> {
+pub fn backup_violations(cluster: &TaskStoreCluster) -> Vec<Violation> {
     let of_backups = RULES.iter();
-    let of_backups = of_backups.filter(|rule| rule.field.starts_with(OF_BACKUPS));
+    let of_backups = of_backups.filter(|rule| rule.field.starts_with(BACKUP_FIELDS));
     broken(of_backups, cluster, None)
 }
 
@@ -416,7 +418,7 @@ fn broken<'a>(
     new: &TaskStoreCluster,
     old: Option<&TaskStoreCluster>,
 ) -> Vec<Violation> {
-    let broken = rules.filter(|rule| !(rule.keeps)(new, old));
+    let broken = rules.filter(|rule| !(rule.is_valid)(new, old));
     let violation = |rule: &Rule| Violation {
         field: rule.field.into(),
         message: rule.message.into(),

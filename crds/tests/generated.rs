@@ -7,7 +7,7 @@ use crds::schema::definitions;
 const CHART: &str = "../charts/taskstore-crds/templates";
 
 #[test]
-fn the_committed_crds_are_what_the_types_give() {
+fn committed_crds_are_up_to_date() {
     let chart = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join(CHART);
     for definition in definitions() {
         let committed = std::fs::read_to_string(chart.join(definition.file)).unwrap();
@@ -46,14 +46,14 @@ fn reference_page_has_a_row_for_every_field() {
 }
 
 #[test]
-fn helm_finds_nothing_to_expand_in_a_crd() {
+fn crds_contain_no_helm_template_syntax() {
     for definition in definitions() {
         assert!(!definition.yaml().contains("{{"), "{}", definition.file);
     }
 }
 
 #[test]
-fn a_client_side_apply_can_remember_each_crd() {
+fn crds_fit_the_last_applied_annotation() {
     // kubectl keeps the last applied object in an annotation of at most 256 KiB.
     for definition in definitions() {
         let chars = definition.crd.to_string().len();
@@ -88,19 +88,19 @@ fn every_node(mut check: impl FnMut(&str, &Value)) {
 
 /// The API server must reject numbers that overflow our types: one such object would break listing for all.
 #[test]
-fn every_number_that_is_let_in_fits_its_type() {
+fn integer_limits_fit_their_types() {
     every_node(|path, node| {
         if node["type"] == "integer" {
             let bound = |key: &str| node[key].as_i64().expect(path);
-            let (least, most) = (bound("minimum"), bound("maximum"));
+            let (least, max) = (bound("minimum"), bound("maximum"));
             let fits = |number| node["format"] != "int32" || i32::try_from(number).is_ok();
-            assert!(least < most && fits(least) && fits(most), "{path}");
+            assert!(least < max && fits(least) && fits(max), "{path}");
         }
     });
 }
 
 #[test]
-fn every_string_list_and_map_is_bounded() {
+fn every_string_list_and_map_has_a_size_limit() {
     every_node(|path, node| {
         let bounded = match node["type"].as_str() {
             Some("string") => ["maxLength", "enum", "format"]
@@ -117,7 +117,7 @@ fn every_string_list_and_map_is_bounded() {
 }
 
 #[test]
-fn nothing_is_nullable_and_no_bound_is_a_float() {
+fn schemas_have_no_nullable_or_float_limits() {
     every_node(|path, node| {
         assert!(node["nullable"].is_null(), "{path} is nullable");
         for key in ["minimum", "maximum"] {
@@ -156,7 +156,7 @@ fn objects_that_hold_defaults_default_to_an_empty_object() {
 
 /// Without this default, Flux and other tools would report an object as done before the operator has seen it.
 #[test]
-fn every_object_begins_with_a_generation_that_nobody_has_observed() {
+fn observed_generation_defaults_to_minus_one() {
     for definition in definitions() {
         let schema = &definition.crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
         let status = &schema["properties"]["status"];
@@ -175,27 +175,28 @@ fn is_own(path: &str) -> bool {
 #[test]
 fn every_field_of_spec_and_status_is_documented() {
     every_node(|path, node| {
-        let words = node["description"].as_str().unwrap_or_default();
+        let text = node["description"].as_str().unwrap_or_default();
         assert!(
-            !is_own(path) || path.ends_with("[]") || words.len() > 20,
-            "{path} is not documented: {words:?}"
+            !is_own(path) || path.ends_with("[]") || text.len() > 20,
+            "{path} is not documented: {text:?}"
         );
     });
 }
 
 #[test]
-fn every_setting_says_its_default_and_whether_it_may_change() {
+fn every_setting_documents_its_default_and_mutability() {
     every_node(|path, node| {
         let is_setting = is_own(path) && path.starts_with(".spec.") && !path.contains("[]");
         if is_setting && node["properties"].is_null() {
-            let words = node["description"].as_str().unwrap_or_default();
+            let text = node["description"].as_str().unwrap_or_default();
+            let text = text.replace('\n', " ");
             for either in [
                 &["Defaults to", "Optional.", "Required"][..],
                 &["Mutable", "Immutable"],
             ] {
                 assert!(
-                    either.iter().any(|word| words.contains(word)),
-                    "{path} does not say {either:?}: {words}"
+                    either.iter().any(|word| text.contains(word)),
+                    "{path} does not say {either:?}: {text}"
                 );
             }
         }

@@ -1,7 +1,7 @@
 //! Runs `validate::cases` against the Rust rules, and checks the examples.
 
 use crds::validate::cases::{Case, Verdict, cases};
-use crds::validate::{obstacles, obstacles_to_backups, restore};
+use crds::validate::{backup_violations, blocking_violations, restore};
 use crds::{TaskStoreCluster, TaskStoreRestore, Violation, validate};
 use serde_json::Value;
 
@@ -16,11 +16,12 @@ fn violations(case: &Case) -> Vec<Violation> {
 }
 
 #[test]
-fn the_pure_rules_agree_with_the_table() {
+fn cluster_rules_match_the_cases() {
     for case in cases() {
         match case.verdict {
             Verdict::Accepted => assert_eq!(violations(&case), [], "{}", case.name),
-            Verdict::Refused { field, message } | Verdict::RefusedLater { field, message } => {
+            Verdict::Rejected { field, message }
+            | Verdict::RejectedByOperator { field, message } => {
                 let violations = violations(&case);
                 assert!(
                     violations
@@ -37,7 +38,7 @@ fn the_pure_rules_agree_with_the_table() {
 }
 
 #[test]
-fn the_rules_of_a_restore_agree_with_their_table() {
+fn restore_rules_match_the_cases() {
     let mut broken = Vec::new();
     for case in restore::cases() {
         let parsed: Result<TaskStoreRestore, _> = serde_json::from_value(case.new);
@@ -46,13 +47,14 @@ fn the_rules_of_a_restore_agree_with_their_table() {
             .map(|parsed| restore::violations(&parsed.spec));
         match (case.verdict, violations) {
             (Verdict::Accepted, Ok(none)) => assert_eq!(none, [], "{}", case.name),
-            (Verdict::Refused { field, message }, Ok(all)) => {
-                let is_told = |one: &Violation| one.field == field && one.message.contains(message);
-                assert!(all.iter().any(is_told), "{}: {all:?}", case.name);
+            (Verdict::Rejected { field, message }, Ok(all)) => {
+                let is_expected =
+                    |one: &Violation| one.field == field && one.message.contains(message);
+                assert!(all.iter().any(is_expected), "{}: {all:?}", case.name);
                 broken.extend(all);
             }
             (Verdict::OutOfSchema { .. }, Err(_)) => {}
-            (_, told) => panic!("{}: {told:?}", case.name),
+            (_, result) => panic!("{}: {result:?}", case.name),
         }
     }
     for rule in restore::RULES {
@@ -62,11 +64,11 @@ fn the_rules_of_a_restore_agree_with_their_table() {
 }
 
 #[test]
-fn every_rule_is_broken_by_some_case_and_names_are_unique() {
+fn every_rule_has_a_case_and_names_are_unique() {
     let all = cases();
     let broken: Vec<Violation> = all
         .iter()
-        .filter(|case| matches!(case.verdict, Verdict::Refused { .. }))
+        .filter(|case| matches!(case.verdict, Verdict::Rejected { .. }))
         .flat_map(violations)
         .collect();
     for rule in crds::validate::RULES {
@@ -81,7 +83,7 @@ fn every_rule_is_broken_by_some_case_and_names_are_unique() {
 }
 
 #[test]
-fn the_bounds_in_cel_are_the_constants() {
+fn cel_limits_match_the_constants() {
     let text: String = crds::validate::RULES.iter().map(|rule| rule.cel).collect();
     assert!(text.contains(&format!("<= {}", crds::names::CLUSTER_NAME_CHARS_MAX)));
     assert!(text.contains(&format!(
@@ -103,12 +105,12 @@ fn the_bounds_in_cel_are_the_constants() {
     );
     assert!(text.contains(&format!("keep.count <= {count}")));
     assert!(text.contains(&format!("keep.days <= {days}")));
-    let most = crds::validate::REPLACEMENTS_PER_HOUR_MAX;
-    assert!(text.contains(&format!("maxPerHour <= {most}")));
+    let max = crds::validate::REPLACEMENTS_PER_HOUR_MAX;
+    assert!(text.contains(&format!("maxPerHour <= {max}")));
 }
 
 #[test]
-fn what_a_user_leaves_out_is_what_the_documentation_says() {
+fn empty_spec_gets_the_documented_defaults() {
     let cluster = parse(&cases()[0].new).unwrap();
     assert_eq!(cluster.spec, crds::TaskStoreClusterSpec::default());
     assert_eq!(cluster.spec.replicas, 3);
@@ -119,7 +121,7 @@ fn what_a_user_leaves_out_is_what_the_documentation_says() {
 
 /// The operator must manage a store even if its backup settings are invalid.
 #[test]
-fn what_is_wrong_with_backups_stops_backups_alone() {
+fn invalid_backup_settings_block_only_backups() {
     let backup =
         serde_json::json!({"destination": {"url": "s3://bucket"}, "schedule": "0 25 * * *"});
     for (spec, of_all, of_backups) in [
@@ -140,13 +142,13 @@ fn what_is_wrong_with_backups_stops_backups_alone() {
             let fields: Vec<_> = found.into_iter().map(|one| one.field).collect();
             fields.join(" ")
         };
-        assert_eq!(fields(obstacles(&cluster)), of_all);
-        assert_eq!(fields(obstacles_to_backups(&cluster)), of_backups);
+        assert_eq!(fields(blocking_violations(&cluster)), of_all);
+        assert_eq!(fields(backup_violations(&cluster)), of_backups);
     }
 }
 
 #[test]
-fn a_number_is_taken_where_a_quantity_is_asked_for() {
+fn quantities_can_be_numbers() {
     for (name, expected) in [("CPU as an integer", "1"), ("fractional CPU", "0.5")] {
         let case = cases().into_iter().find(|case| case.name == name).unwrap();
         let requests = parse(&case.new).unwrap().spec.resources.requests;
@@ -155,7 +157,7 @@ fn a_number_is_taken_where_a_quantity_is_asked_for() {
 }
 
 #[test]
-fn a_status_that_says_nothing_writes_next_to_nothing() {
+fn default_status_serializes_only_the_replica_counts() {
     let status = serde_json::to_value(crds::TaskStoreClusterStatus::default()).unwrap();
     assert_eq!(
         status,
@@ -164,17 +166,17 @@ fn a_status_that_says_nothing_writes_next_to_nothing() {
 }
 
 #[test]
-fn the_examples_keep_every_rule_and_lose_no_field() {
-    let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("examples");
+fn examples_are_valid_and_have_no_unknown_fields() {
+    let dir = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("examples");
     let mut seen = 0;
-    for entry in std::fs::read_dir(folder).unwrap() {
+    for entry in std::fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         let text = std::fs::read_to_string(&path).unwrap();
         let raw: Value = serde_norway::from_str(&text).unwrap();
         let read = if raw["kind"] == "TaskStoreRestore" {
-            let order: TaskStoreRestore = serde_json::from_value(raw.clone()).unwrap();
-            assert_eq!(restore::violations(&order.spec), [], "{path:?}");
-            serde_json::to_value(&order).unwrap()
+            let object: TaskStoreRestore = serde_json::from_value(raw.clone()).unwrap();
+            assert_eq!(restore::violations(&object.spec), [], "{path:?}");
+            serde_json::to_value(&object).unwrap()
         } else {
             let cluster = parse(&raw).unwrap();
             assert_eq!(validate(&cluster, None), [], "{path:?}");

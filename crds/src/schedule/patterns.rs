@@ -11,7 +11,7 @@ const MONTHS: [&str; 12] = [
 const DAYS: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
 
 /// Expands the placeholders in a rule. No pattern contains a quote or a backslash, which CEL would interpret.
-pub fn written_out(rule: &str) -> String {
+pub fn expand_patterns(rule: &str) -> String {
     let mut rule = rule.to_owned();
     for name in ["$fields", "$backwards", "$zones"] {
         if rule.contains(name) {
@@ -92,17 +92,17 @@ pub fn zones() -> String {
 mod tests {
     use regex::Regex;
 
-    use super::super::{Malformed, Schedule};
+    use super::super::{Schedule, ScheduleError};
     use super::*;
 
     /// Whether the API server accepts the schedule.
-    fn is_taken(schedule: &str) -> bool {
+    fn is_accepted(schedule: &str) -> bool {
         let matches = |pattern: String| Regex::new(&pattern).unwrap().is_match(schedule);
         matches(fields()) && !matches(backwards())
     }
 
     #[test]
-    fn the_api_server_takes_what_the_operator_can_read() {
+    fn patterns_agree_with_the_parser() {
         for (schedule, expected) in [
             ("0 3 * * *", true),
             ("*/5 0-6 1,15 JAN-jun mon", true),
@@ -130,7 +130,7 @@ mod tests {
             ("@daily", false),
             ("", false),
         ] {
-            assert_eq!(is_taken(schedule), expected, "{schedule:?}");
+            assert_eq!(is_accepted(schedule), expected, "{schedule:?}");
             let parsed = Schedule::parse(schedule, "UTC");
             assert_eq!(parsed.is_ok(), expected, "{schedule:?}");
         }
@@ -138,7 +138,7 @@ mod tests {
 
     /// Tries the numbers from 0 to 99 in each field: alone, with a leading zero, as a step and as the start of ranges.
     #[test]
-    fn no_number_is_taken_by_one_and_refused_by_the_other() {
+    fn patterns_agree_with_the_parser_on_all_numbers() {
         let (fields, backwards) = (
             Regex::new(&fields()).unwrap(),
             Regex::new(&backwards()).unwrap(),
@@ -147,10 +147,10 @@ mod tests {
             let mut five = ["*"; 5];
             five[place] = value;
             let schedule = five.join(" ");
-            let is_taken = fields.is_match(&schedule) && !backwards.is_match(&schedule);
+            let is_accepted = fields.is_match(&schedule) && !backwards.is_match(&schedule);
             // The patterns accept dates that never occur, so compare with the parser alone.
             let line = cronexpr::parse_crontab(&format!("{schedule} UTC"));
-            assert_eq!(is_taken, line.is_ok(), "{schedule}");
+            assert_eq!(is_accepted, line.is_ok(), "{schedule}");
         };
         for place in 0..5 {
             for number in 0..100 {
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_zone_is_taken_when_the_database_has_it() {
+    fn zone_pattern_agrees_with_the_database() {
         let zones = Regex::new(&zones()).unwrap();
         for (zone, expected) in [
             ("UTC", true),
@@ -186,14 +186,14 @@ mod tests {
         ] {
             assert_eq!(zones.is_match(zone), expected, "{zone}");
             let parsed = Schedule::parse("0 3 * * *", zone);
-            let refused = (!expected).then_some(Malformed::Zone);
-            assert_eq!(parsed.err(), refused, "{zone}");
+            let rejected = (!expected).then_some(ScheduleError::Zone);
+            assert_eq!(parsed.err(), rejected, "{zone}");
         }
     }
 
     #[test]
-    fn cel_reads_the_patterns_as_they_are() {
-        let rule = written_out("'$fields' '$backwards' '$zones'");
+    fn patterns_need_no_cel_escaping() {
+        let rule = expand_patterns("'$fields' '$backwards' '$zones'");
         assert_eq!(rule.matches('\'').count(), 6);
         assert!(!rule.contains('\\'));
     }

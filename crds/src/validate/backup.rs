@@ -3,7 +3,7 @@
 use crate::backup_policy::BackupPolicy;
 use crate::cluster::TaskStoreCluster;
 use crate::destination::{Destination, VOLUME_DIR};
-use crate::schedule::Malformed;
+use crate::schedule::ScheduleError;
 
 const BUCKETS: [&str; 3] = ["s3://", "gs://", "azure://"];
 
@@ -11,21 +11,21 @@ pub fn of(cluster: &TaskStoreCluster) -> Option<&BackupPolicy> {
     cluster.spec.backup.as_ref()
 }
 
-pub fn malformed(cluster: &TaskStoreCluster) -> Option<Malformed> {
+pub fn schedule_error(cluster: &TaskStoreCluster) -> Option<ScheduleError> {
     of(cluster)?.schedule().err()
 }
 
 /// Accepts only plain directory names, so that the path cannot escape the volume.
-fn are_folders(path: &str) -> bool {
+fn is_plain_path(path: &str) -> bool {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
-    let is_folder =
+    let is_directory =
         |name: &str| !name.is_empty() && !name.starts_with('.') && name.chars().all(is_plain);
     let names = path.strip_prefix('/');
-    names.is_some_and(|names| names.split('/').all(is_folder))
+    names.is_some_and(|names| names.split('/').all(is_directory))
 }
 
 /// Only `azure://` takes an account, and requires it unless a Secret can provide it.
-pub fn has_its_account(destination: &Destination) -> bool {
+pub fn has_valid_account(destination: &Destination) -> bool {
     let has_account = destination.account.is_some();
     match destination.url.starts_with("azure://") {
         true => has_account || destination.credentials.is_some(),
@@ -33,20 +33,20 @@ pub fn has_its_account(destination: &Destination) -> bool {
     }
 }
 
-pub fn has_its_volume(destination: &Destination) -> bool {
+pub fn has_valid_volume(destination: &Destination) -> bool {
     destination.volume_claim.is_some() == destination.url.starts_with("file://")
 }
 
 pub fn is_url(url: &str) -> bool {
     if let Some(path) = url.strip_prefix("file://") {
         let below = path.strip_prefix(VOLUME_DIR);
-        return below.is_some_and(|below| below.is_empty() || are_folders(below));
+        return below.is_some_and(|below| below.is_empty() || is_plain_path(below));
     }
     let rest = BUCKETS.iter().find_map(|scheme| url.strip_prefix(scheme));
     rest.is_some_and(|rest| !rest.is_empty())
 }
 
-pub fn has_good_endpoint(destination: &Destination) -> bool {
+pub fn has_valid_endpoint(destination: &Destination) -> bool {
     destination.endpoint.as_ref().is_none_or(|endpoint| {
         let schemes = ["http://", "https://"];
         let host = schemes

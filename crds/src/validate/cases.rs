@@ -16,7 +16,7 @@ pub struct Case {
 pub enum Verdict {
     Accepted,
     /// Rejected by one of our rules, with a message that contains `message`.
-    Refused {
+    Rejected {
         field: &'static str,
         message: &'static str,
     },
@@ -25,7 +25,7 @@ pub enum Verdict {
         field: &'static str,
     },
     /// Accepted by the API server, which cannot check this rule, and rejected by the operator.
-    RefusedLater {
+    RejectedByOperator {
         field: &'static str,
         message: &'static str,
     },
@@ -33,11 +33,11 @@ pub enum Verdict {
 
 impl Verdict {
     /// `rejection` is the API server's error message, or `None` if it accepted the object.
-    pub fn is_met_by(self, refusal: Option<&str>) -> bool {
+    pub fn is_met_by(self, rejection: Option<&str>) -> bool {
         let last = |field: &'static str| field.rsplit('.').next().unwrap_or(field);
-        match (self, refusal) {
-            (Accepted | RefusedLater { .. }, None) => true,
-            (Refused { field, message }, Some(text)) => {
+        match (self, rejection) {
+            (Accepted | RejectedByOperator { .. }, None) => true,
+            (Rejected { field, message }, Some(text)) => {
                 text.contains(message) && text.contains(last(field))
             }
             (OutOfSchema { field }, Some(text)) => text.contains(last(field)),
@@ -46,7 +46,7 @@ impl Verdict {
     }
 }
 
-use Verdict::{Accepted, OutOfSchema, Refused, RefusedLater};
+use Verdict::{Accepted, OutOfSchema, Rejected, RejectedByOperator};
 
 /// Returns every case. The objects have no namespace; the caller sets it.
 pub fn cases() -> Vec<Case> {
@@ -58,31 +58,31 @@ pub fn cases() -> Vec<Case> {
 }
 
 fn creates() -> Vec<Case> {
-    let name = |message| Refused {
+    let name = |message| Rejected {
         field: "metadata.name",
         message,
     };
-    let replicas = Refused {
+    let replicas = Rejected {
         field: "spec.replicas",
         message: "must be 1, 3, 5 or 7",
     };
-    let size = Refused {
+    let size = Rejected {
         field: "spec.storage.size",
         message: "at least twice storage.logBudget plus 512Mi",
     };
-    let budget = Refused {
+    let budget = Rejected {
         field: "spec.storage.logBudget",
         message: "at least 256Mi",
     };
-    let secret = Refused {
+    let secret = Rejected {
         field: "spec.tls.secretName",
         message: "a Secret that the operator manages",
     };
-    let after = Refused {
+    let after = Rejected {
         field: "spec.replacement.after",
         message: "from 10s to 24h",
     };
-    let per_hour = Refused {
+    let per_hour = Rejected {
         field: "spec.replacement.maxPerHour",
         message: "between 1 and 10",
     };
@@ -147,7 +147,7 @@ fn creates() -> Vec<Case> {
         create(
             "no replicas",
             json!({"replicas": 0}),
-            Refused {
+            Rejected {
                 field: "spec.replicas",
                 message: "set spec.hibernated to true",
             },
@@ -380,23 +380,23 @@ fn creates() -> Vec<Case> {
 }
 
 fn changes() -> Vec<Case> {
-    let shrunk = Refused {
+    let shrunk = Rejected {
         field: "spec.storage.size",
         message: "cannot be decreased",
     };
-    let class = Refused {
+    let class = Rejected {
         field: "spec.storage.className",
         message: "is immutable",
     };
-    let mode = Refused {
+    let mode = Rejected {
         field: "spec.storage.accessMode",
         message: "is immutable",
     };
-    let budget = Refused {
+    let budget = Rejected {
         field: "spec.storage.logBudget",
         message: "is immutable",
     };
-    let replicas = Refused {
+    let replicas = Rejected {
         field: "spec.replicas",
         message: "must be 1, 3, 5 or 7",
     };
@@ -406,7 +406,7 @@ fn changes() -> Vec<Case> {
             "removing restoredBy",
             json!({"restoredBy": "r"}),
             json!({}),
-            Refused {
+            Rejected {
                 field: "spec.restoredBy",
                 message: "is immutable",
             },
@@ -414,7 +414,7 @@ fn changes() -> Vec<Case> {
         create(
             "restoredBy together with fromClaims",
             json!({"restoredBy": "r", "recovery": {"fromClaims": ["came-back"]}}),
-            Refused {
+            Rejected {
                 field: "spec.recovery.fromClaims",
                 message: "not allowed with restoredBy",
             },
@@ -484,7 +484,7 @@ fn changes() -> Vec<Case> {
             json!({}),
             class,
         ),
-        correction(
+        change_before_init(
             "another class, size, access mode and log budget before initialization",
             storage(json!({"className": "fast-sdd", "size": "20Gi"})),
             storage(json!({
@@ -627,7 +627,7 @@ fn amounts() -> Vec<Case> {
         requests(
             "an extended resource as a boolean",
             json!({"nvidia.com/gpu": true}),
-            RefusedLater {
+            RejectedByOperator {
                 field: "spec.resources.requests",
                 message: "nvidia.com/gpu must be a non-negative quantity",
             },
@@ -640,7 +640,7 @@ fn amounts() -> Vec<Case> {
         create(
             "a cpu request above its limit",
             json!({"resources": {"requests": {"cpu": 2}, "limits": {"cpu": 1.5}}}),
-            RefusedLater {
+            RejectedByOperator {
                 field: "spec.resources.requests",
                 message: "cpu must not exceed",
             },
@@ -648,7 +648,7 @@ fn amounts() -> Vec<Case> {
         create(
             "the default memory request above a small limit",
             json!({"resources": {"limits": {"memory": "256Mi"}}}),
-            Refused {
+            Rejected {
                 field: "spec.resources.requests",
                 message: "memory must not exceed",
             },
@@ -659,7 +659,7 @@ fn amounts() -> Vec<Case> {
                 "requests": {"ephemeral-storage": "2Gi"},
                 "limits": {"ephemeral-storage": "2000M"},
             }}),
-            Refused {
+            Rejected {
                 field: "spec.resources.requests",
                 message: "ephemeral-storage must not exceed",
             },
@@ -675,7 +675,7 @@ fn amounts() -> Vec<Case> {
         create(
             "a request above its limit for an extended resource",
             json!({"resources": {"requests": {"nvidia.com/gpu": 2}, "limits": {"nvidia.com/gpu": 1}}}),
-            RefusedLater {
+            RejectedByOperator {
                 field: "spec.resources.requests",
                 message: "nvidia.com/gpu must not exceed",
             },
@@ -701,20 +701,20 @@ fn backups() -> Vec<Case> {
         }
         create(name, json!({"backup": backup}), verdict)
     };
-    let refused = |field, message| Refused { field, message };
+    let rejected = |field, message| Rejected { field, message };
     let at = |schedule: &str| json!({ "schedule": schedule });
-    let url = refused("spec.backup.destination.url", "s3://bucket/prefix, gs://");
-    let claim = refused(
+    let url = rejected("spec.backup.destination.url", "s3://bucket/prefix, gs://");
+    let claim = rejected(
         "spec.backup.destination.volumeClaim",
         "required for file://",
     );
-    let account = refused("spec.backup.destination.account", "required for azure://");
-    let endpoint = refused("spec.backup.destination.endpoint", "http(s)://host[:port]");
-    let schedule = refused("spec.backup.schedule", "five fields");
-    let zone = refused("spec.backup.timeZone", "IANA");
-    let count = refused("spec.backup.keep.count", "between 1 and 1000");
-    let days = refused("spec.backup.keep.days", "between 1 and 3650");
-    let slow = refused("spec.backup.bytesPerSecondMax", "at least 64Ki");
+    let account = rejected("spec.backup.destination.account", "required for azure://");
+    let endpoint = rejected("spec.backup.destination.endpoint", "http(s)://host[:port]");
+    let schedule = rejected("spec.backup.schedule", "five fields");
+    let zone = rejected("spec.backup.timeZone", "IANA");
+    let count = rejected("spec.backup.keep.count", "between 1 and 1000");
+    let days = rejected("spec.backup.keep.days", "between 1 and 3650");
+    let slow = rejected("spec.backup.bytesPerSecondMax", "at least 64Ki");
     vec![
         with("backups with defaults", json!({}), Accepted),
         with(
@@ -814,7 +814,7 @@ fn backups() -> Vec<Case> {
             "one Secret for credentials and encryption keys",
             json!({"destination": {"url": "s3://bucket", "credentials": {"name": "bucket"},
                 "encryptionKeys": {"name": "bucket"}}}),
-            refused(
+            rejected(
                 "spec.backup.destination.encryptionKeys",
                 "different Secret from credentials",
             ),
@@ -841,7 +841,7 @@ fn backups() -> Vec<Case> {
         with(
             "a schedule on the 30th of February",
             at("0 3 30 2 *"),
-            RefusedLater {
+            RejectedByOperator {
                 field: "spec.backup.schedule",
                 message: "the date must exist",
             },
@@ -865,7 +865,7 @@ fn backups() -> Vec<Case> {
         with(
             "restore tests too often",
             json!({"drillEvery": "30s"}),
-            refused("spec.backup.drillEvery", "from 1m to 8760h"),
+            rejected("spec.backup.drillEvery", "from 1m to 8760h"),
         ),
         with(
             "weekly restore tests",
@@ -909,7 +909,7 @@ fn create(name: &'static str, spec: Value, verdict: Verdict) -> Case {
 /// An update of an initialized cluster.
 fn change(name: &'static str, old: Value, new: Value, verdict: Verdict) -> Case {
     let identity = json!({"clusterId": "c", "incarnation": 1, "founders": [], "initialized": true});
-    let mut case = correction(name, old, new, verdict);
+    let mut case = change_before_init(name, old, new, verdict);
     if let Some(old) = &mut case.old {
         old["status"] = json!({ "identity": identity });
     }
@@ -917,7 +917,7 @@ fn change(name: &'static str, old: Value, new: Value, verdict: Verdict) -> Case 
 }
 
 /// An update of a cluster that is not initialized yet.
-fn correction(name: &'static str, old: Value, new: Value, verdict: Verdict) -> Case {
+fn change_before_init(name: &'static str, old: Value, new: Value, verdict: Verdict) -> Case {
     Case {
         name,
         old: Some(object("case", old)),

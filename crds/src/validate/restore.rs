@@ -1,6 +1,6 @@
 //! Validation of a TaskStoreRestore's spec, in CEL and in Rust like that of a cluster.
 
-use super::cases::Verdict::{Accepted, OutOfSchema, Refused};
+use super::cases::Verdict::{Accepted, OutOfSchema, Rejected};
 use super::cases::{Case, Verdict};
 use super::{Violation, backup};
 use crate::restore::TaskStoreRestoreSpec;
@@ -11,7 +11,7 @@ pub struct Rule {
     /// True if the spec is valid.
     pub cel: &'static str,
     pub message: &'static str,
-    keeps: fn(&TaskStoreRestoreSpec) -> bool,
+    is_valid: fn(&TaskStoreRestoreSpec) -> bool,
 }
 
 /// 9999-01-01T00:00:00Z in Unix seconds.
@@ -22,13 +22,13 @@ pub const RULES: &[Rule] = &[
         field: "spec.source",
         cel: "has(self.source.backup) != has(self.source.bucket)",
         message: "source must have exactly one of backup and bucket",
-        keeps: |spec| spec.source.backup.is_some() != spec.source.bucket.is_some(),
+        is_valid: |spec| spec.source.backup.is_some() != spec.source.bucket.is_some(),
     },
     Rule {
         field: "spec.source.bucket.destination.url",
         cel: "!has(self.source.bucket) || self.source.bucket.destination.url.matches('^((s3|gs|azure)://(.|\\n)+|file:///backups(/[0-9A-Za-z_-][0-9A-Za-z._-]*)*)$')",
         message: "source.bucket.destination.url must be s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///backups/path",
-        keeps: |spec| {
+        is_valid: |spec| {
             let bucket = spec.source.bucket.as_ref();
             bucket.is_none_or(|bucket| backup::is_url(&bucket.destination.url))
         },
@@ -37,23 +37,23 @@ pub const RULES: &[Rule] = &[
         field: "spec.source.bucket.destination.volumeClaim",
         cel: "!has(self.source.bucket) || has(self.source.bucket.destination.volumeClaim) == self.source.bucket.destination.url.startsWith('file://')",
         message: "source.bucket.destination.volumeClaim is required for file:// and not allowed otherwise",
-        keeps: |spec| {
+        is_valid: |spec| {
             let bucket = spec.source.bucket.as_ref();
-            bucket.is_none_or(|bucket| backup::has_its_volume(&bucket.destination))
+            bucket.is_none_or(|bucket| backup::has_valid_volume(&bucket.destination))
         },
     },
     Rule {
         field: "spec.upto",
         cel: "!has(self.upto) || !has(self.upto.index) || !has(self.upto.time)",
         message: "upto must have at most one of index and time",
-        keeps: |spec| spec.upto.index.is_none() || spec.upto.time.is_none(),
+        is_valid: |spec| spec.upto.index.is_none() || spec.upto.time.is_none(),
     },
     // The operator cannot parse later times, and one such object would break listing for all.
     Rule {
         field: "spec.upto.time",
         cel: "!has(self.upto) || !has(self.upto.time) || self.upto.time < timestamp('9999-01-01T00:00:00Z')",
         message: "upto.time must be before the year 9999",
-        keeps: |spec| {
+        is_valid: |spec| {
             let time = spec.upto.time.as_ref();
             time.is_none_or(|time| time.0.as_second() < YEAR_9999)
         },
@@ -62,13 +62,13 @@ pub const RULES: &[Rule] = &[
         field: "spec.cluster",
         cel: "has(self.cluster.spec) != has(self.cluster.inPlace)",
         message: "cluster must have exactly one of spec (a new cluster) and inPlace (an existing cluster)",
-        keeps: |spec| spec.cluster.spec.is_some() != spec.cluster.in_place.is_some(),
+        is_valid: |spec| spec.cluster.spec.is_some() != spec.cluster.in_place.is_some(),
     },
 ];
 
 /// Checked on every reconcile, because the object may predate a rule.
 pub fn violations(spec: &TaskStoreRestoreSpec) -> Vec<Violation> {
-    let broken = RULES.iter().filter(|rule| !(rule.keeps)(spec));
+    let broken = RULES.iter().filter(|rule| !(rule.is_valid)(spec));
     let violation = |rule: &Rule| Violation {
         field: rule.field.into(),
         message: rule.message.into(),
@@ -78,15 +78,15 @@ pub fn violations(spec: &TaskStoreRestoreSpec) -> Vec<Violation> {
 
 /// Returns the cases that the API server and [`violations`] must agree on.
 pub fn cases() -> Vec<Case> {
-    let refused = |field, message| Refused { field, message };
-    let source = refused("spec.source", "exactly one of backup and bucket");
-    let cluster = refused("spec.cluster", "exactly one of spec");
+    let rejected = |field, message| Rejected { field, message };
+    let source = rejected("spec.source", "exactly one of backup and bucket");
+    let cluster = rejected("spec.cluster", "exactly one of spec");
     let from = json!({"backup": "b"});
     let bucket = json!({
         "destination": {"url": "s3://bucket"},
         "lineage": {"clusterId": "lost", "incarnation": 4},
     });
-    let folder = |url: &str| {
+    let dir = |url: &str| {
         let lineage = json!({"clusterId": "lost", "incarnation": 4});
         json!({"destination": {"url": url}, "lineage": lineage})
     };
@@ -106,17 +106,17 @@ pub fn cases() -> Vec<Case> {
         ),
         case(
             "a directory outside of the volume",
-            &json!({"bucket": folder("file:///data")}),
+            &json!({"bucket": dir("file:///data")}),
             json!({}),
             &new,
-            refused("spec.source.bucket.destination.url", "file:///backups/path"),
+            rejected("spec.source.bucket.destination.url", "file:///backups/path"),
         ),
         case(
             "a directory without a volume",
-            &json!({"bucket": folder("file:///backups")}),
+            &json!({"bucket": dir("file:///backups")}),
             json!({}),
             &new,
-            refused(
+            rejected(
                 "spec.source.bucket.destination.volumeClaim",
                 "is required for file://",
             ),
@@ -134,7 +134,7 @@ pub fn cases() -> Vec<Case> {
             &from,
             json!({"index": 7, "time": "2026-01-31T12:00:00Z"}),
             &new,
-            refused("spec.upto", "at most one of index and time"),
+            rejected("spec.upto", "at most one of index and time"),
         ),
         case(
             "a time with ten fractional digits",
@@ -159,7 +159,7 @@ pub fn cases() -> Vec<Case> {
             &from,
             json!({"time": "9999-06-01T00:00:00Z"}),
             &new,
-            refused("spec.upto.time", "before the year 9999"),
+            rejected("spec.upto.time", "before the year 9999"),
         ),
         case(
             "neither a new cluster nor in place",

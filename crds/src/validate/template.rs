@@ -15,7 +15,7 @@ use crate::names::{
     CLIENTS_CA_VOLUME, DATA_VOLUME, HEALTH_PORT, MEMBER_CONTAINER, TLS_VOLUME, TOKENS_VOLUME,
     label,
 };
-use crate::template::Unreadable;
+use crate::template::PodSpecError;
 
 const OWN_PORTS: RangeInclusive<i32> = CLIENT_PORT as i32..=HEALTH_PORT as i32;
 const OWN_VOLUMES: [&str; 7] = [
@@ -49,7 +49,7 @@ pub fn violations(cluster: &TaskStoreCluster) -> Vec<Violation> {
     ));
     let pod = match template.pod_spec() {
         Ok(pod) => pod,
-        Err(Unreadable { path, why }) => {
+        Err(PodSpecError { path, why }) => {
             found.push(violation(path, format!("is not valid in a pod: {why}")));
             return found;
         }
@@ -66,11 +66,11 @@ pub fn violations(cluster: &TaskStoreCluster) -> Vec<Violation> {
     own_volumes.extend(cluster.spec.access.as_ref().map(|_| TOKENS_VOLUME));
     found.extend(volumes(&pod, &own_volumes));
     if pod.containers.is_empty() {
-        let words = "must have at least one container; omit spec.template to disable sidecar mode";
-        found.push(violation("containers", words));
+        let text = "must have at least one container; omit spec.template to disable sidecar mode";
+        found.push(violation("containers", text));
     }
     for (path, container) in containers(&pod) {
-        found.extend(of_container(&path, container, &own_volumes));
+        found.extend(container_violations(&path, container, &own_volumes));
     }
     found
 }
@@ -90,7 +90,7 @@ fn metadata(
     labels: &BTreeMap<String, String>,
     annotations: &BTreeMap<String, String>,
 ) -> Vec<Violation> {
-    let refused = |kind: &str, key: &String| {
+    let rejected = |kind: &str, key: &String| {
         let field = format!("{path}.{kind}[{key}]");
         let message = format!("{field} is reserved for the operator");
         Violation {
@@ -103,15 +103,15 @@ fn metadata(
     let labels = labels.keys().filter(is_own_label);
     let annotations = annotations.keys().filter(is_own);
     labels
-        .map(|key| refused("labels", key))
-        .chain(annotations.map(|key| refused("annotations", key)))
+        .map(|key| rejected("labels", key))
+        .chain(annotations.map(|key| rejected("annotations", key)))
         .collect()
 }
 
 fn pod_fields(pod: &PodSpec) -> Vec<Violation> {
     let is_true = |flag: Option<bool>| flag == Some(true);
     let is_other = |word: &Option<String>, only: &str| word.as_deref().is_some_and(|w| w != only);
-    let refused = [
+    let rejected = [
         (
             is_true(pod.host_network),
             "hostNetwork",
@@ -168,7 +168,7 @@ fn pod_fields(pod: &PodSpec) -> Vec<Violation> {
             "is deprecated: use serviceAccountName",
         ),
     ];
-    refused
+    rejected
         .into_iter()
         .filter(|(is_set, ..)| *is_set)
         .map(|(_, field, message)| violation(field, message))
@@ -186,14 +186,14 @@ fn scheduling(cluster: &TaskStoreCluster, pod: &PodSpec) -> Vec<Violation> {
         ));
     }
     if ours.priority_class_name.is_some() && pod.priority_class_name.is_some() {
-        let words = "conflicts with spec.scheduling.priorityClassName";
-        found.push(violation("priorityClassName", words));
+        let text = "conflicts with spec.scheduling.priorityClassName";
+        found.push(violation("priorityClassName", text));
     }
     let theirs = pod.node_selector.iter().flatten();
     for (key, value) in theirs {
         if ours.node_selector.get(key).is_some_and(|own| own != value) {
-            let words = "conflicts with spec.scheduling.nodeSelector";
-            found.push(violation(format!("nodeSelector[{key}]"), words));
+            let text = "conflicts with spec.scheduling.nodeSelector";
+            found.push(violation(format!("nodeSelector[{key}]"), text));
         }
     }
     found
@@ -204,8 +204,8 @@ fn volumes(pod: &PodSpec, own: &[&str]) -> Vec<Violation> {
     volumes
         .filter(|(_, volume)| own.contains(&volume.name.as_str()))
         .map(|(index, volume)| {
-            let words = format!("must not be {}: that volume name is reserved", volume.name);
-            violation(format!("volumes[{index}].name"), words)
+            let text = format!("must not be {}: that volume name is reserved", volume.name);
+            violation(format!("volumes[{index}].name"), text)
         })
         .collect()
 }
@@ -222,20 +222,20 @@ fn containers(pod: &PodSpec) -> impl Iterator<Item = (String, &Container)> {
     paths.into_iter().chain(more).zip(all)
 }
 
-fn of_container(path: &str, container: &Container, own_volumes: &[&str]) -> Vec<Violation> {
+fn container_violations(path: &str, container: &Container, own_volumes: &[&str]) -> Vec<Violation> {
     let mut found = Vec::new();
     if container.name == MEMBER_CONTAINER {
-        let words = format!("must not be {MEMBER_CONTAINER}: that container name is reserved");
-        found.push(violation(format!("{path}.name"), words));
+        let text = format!("must not be {MEMBER_CONTAINER}: that container name is reserved");
+        found.push(violation(format!("{path}.name"), text));
     }
     let policy = container.restart_policy.as_deref();
     if policy.is_some_and(|policy| policy != "Always") {
-        let words = "must be Always: a pod whose containers have exited takes its member down";
-        found.push(violation(format!("{path}.restartPolicy"), words));
+        let text = "must be Always: a pod whose containers have exited takes its member down";
+        found.push(violation(format!("{path}.restartPolicy"), text));
     }
     for (index, port) in container.ports.iter().flatten().enumerate() {
         if OWN_PORTS.contains(&port.container_port) {
-            let words = format!(
+            let text = format!(
                 "must not be {}: ports {} to {} are reserved",
                 port.container_port,
                 OWN_PORTS.start(),
@@ -243,7 +243,7 @@ fn of_container(path: &str, container: &Container, own_volumes: &[&str]) -> Vec<
             );
             found.push(violation(
                 format!("{path}.ports[{index}].containerPort"),
-                words,
+                text,
             ));
         }
     }
@@ -261,8 +261,8 @@ fn of_container(path: &str, container: &Container, own_volumes: &[&str]) -> Vec<
     let devices = devices.enumerate().map(|at| ("volumeDevices", at));
     for (list, (index, name)) in mounts.chain(devices) {
         if own_volumes.contains(&name.as_str()) {
-            let words = format!("must not be {name}: only the member can mount that volume");
-            found.push(violation(format!("{path}.{list}[{index}].name"), words));
+            let text = format!("must not be {name}: only the member can mount that volume");
+            found.push(violation(format!("{path}.{list}[{index}].name"), text));
         }
     }
     found

@@ -4,7 +4,7 @@ use super::*;
 use serde_json::json;
 
 /// Returns the violations of a minimal sidecar-mode cluster with `value` set at a JSON pointer.
-fn refusals(pointer: &str, value: Value) -> Vec<Violation> {
+fn violations_with(pointer: &str, value: Value) -> Vec<Violation> {
     let mut cluster = json!({
         "apiVersion": "taskstore.dev/v1alpha1", "kind": "TaskStoreCluster",
         "metadata": {"name": "demo"},
@@ -24,7 +24,7 @@ fn refusals(pointer: &str, value: Value) -> Vec<Violation> {
 }
 
 #[test]
-fn what_would_harm_the_member_is_refused_by_its_path() {
+fn rejects_fields_that_would_break_the_member() {
     const POD: &str = "/spec/template/spec";
     #[rustfmt::skip]
     let table = [
@@ -61,12 +61,12 @@ fn what_would_harm_the_member_is_refused_by_its_path() {
             "containers[0].restartPolicyRules", "would be dropped"),
         ("containers/0/env", json!([{"name": "A", "value": 1}]), "containers[0].env[0].value", "invalid type"),
     ];
-    for (pointer, value, field, words) in table {
-        let found = refusals(&format!("{POD}/{pointer}"), value);
+    for (pointer, value, field, text) in table {
+        let found = violations_with(&format!("{POD}/{pointer}"), value);
         assert_eq!(found.len(), 1, "{pointer}: {found:?}");
         assert_eq!(found[0].field, format!("spec.template.spec.{field}"));
         assert!(found[0].message.starts_with(found[0].field.as_ref()));
-        assert!(found[0].message.contains(words), "{}", found[0].message);
+        assert!(found[0].message.contains(text), "{}", found[0].message);
     }
     for (kind, key) in [
         ("labels", "taskstore.dev/voter"),
@@ -80,7 +80,7 @@ fn what_would_harm_the_member_is_refused_by_its_path() {
                 }
                 whose => (format!("/spec/{whose}"), json!({kind: {key: "x"}})),
             };
-            let found = refusals(&path, field);
+            let found = violations_with(&path, field);
             assert_eq!(found.len(), 1, "{found:?}");
             assert_eq!(found[0].field, format!("spec.{whose}.{kind}[{key}]"));
         }
@@ -88,7 +88,7 @@ fn what_would_harm_the_member_is_refused_by_its_path() {
 }
 
 #[test]
-fn what_there_can_be_only_one_of_is_set_in_one_place() {
+fn rejects_conflicts_with_spec_scheduling() {
     let template = json!({"spec": {
         "containers": [{"name": "app", "image": "app:1"}],
         "affinity": {}, "priorityClassName": "high", "nodeSelector": {"disk": "fast", "zone": "a"},
@@ -97,7 +97,7 @@ fn what_there_can_be_only_one_of_is_set_in_one_place() {
     let both = json!({
         "affinity": {}, "priorityClassName": "low", "nodeSelector": {"disk": "slow", "zone": "a"},
     });
-    let found = refusals("/spec", spec(both));
+    let found = violations_with("/spec", spec(both));
     let fields: Vec<&str> = found.iter().map(|found| found.field.as_ref()).collect();
     assert_eq!(
         fields,
@@ -107,11 +107,11 @@ fn what_there_can_be_only_one_of_is_set_in_one_place() {
             "spec.template.spec.nodeSelector[disk]"
         ]
     );
-    assert_eq!(refusals("/spec", spec(json!({}))), []);
+    assert_eq!(violations_with("/spec", spec(json!({}))), []);
 }
 
 #[test]
-fn what_an_app_needs_is_taken() {
+fn accepts_typical_app_settings() {
     let table = [
         ("metadata/labels", json!({"team": "blue"})),
         (
@@ -146,14 +146,14 @@ fn what_an_app_needs_is_taken() {
         ),
     ];
     for (pointer, value) in table {
-        let found = refusals(&format!("/spec/template/{pointer}"), value);
+        let found = violations_with(&format!("/spec/template/{pointer}"), value);
         assert_eq!(found, [], "{pointer}");
     }
 }
 
 /// Templates that predate `spec.access` may already use the name.
 #[test]
-fn a_volume_may_be_called_like_that_of_the_tokens_unless_there_are_rules_of_access() {
+fn tokens_volume_is_reserved_only_with_access() {
     let template = json!({"spec": {
         "containers": [{"name": "app", "image": "app:1"}],
         "volumes": [{"name": TOKENS_VOLUME, "emptyDir": {}}],
@@ -162,6 +162,6 @@ fn a_volume_may_be_called_like_that_of_the_tokens_unless_there_are_rules_of_acce
     cluster.spec.template = serde_json::from_value(template).unwrap();
     assert_eq!(violations(&cluster), []);
     cluster.spec.access = Some(Default::default());
-    let refused = violations(&cluster);
-    assert_eq!(refused[0].field, "spec.template.spec.volumes[0].name");
+    let rejected = violations(&cluster);
+    assert_eq!(rejected[0].field, "spec.template.spec.volumes[0].name");
 }
