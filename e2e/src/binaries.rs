@@ -10,7 +10,7 @@ use anyhow::{Result, bail};
 use std::path::PathBuf;
 
 /// Without inlining and debug info, Go compiles a third faster.
-pub const QUICKLY: &str = "-gcflags=all=-l -dwarf=false";
+pub const FAST_BUILD_FLAGS: &str = "-gcflags=all=-l -dwarf=false";
 const HELM: &str = "v4.3.1";
 const VERSITYGW: &str = "v1.8.0";
 const ACTIONLINT: &str = "v1.7.11";
@@ -28,8 +28,8 @@ pub async fn versitygw() -> Result<PathBuf> {
 }
 
 pub async fn helm() -> Result<PathBuf> {
-    if let Some(folder) = kubernetes::packages().await {
-        return Ok(folder.join("helm"));
+    if let Some(dir) = kubernetes::packages().await {
+        return Ok(dir.join("helm"));
     }
     installed("helm", "helm.sh/helm/v4/cmd/helm", HELM, "about 4 minutes").await
 }
@@ -51,7 +51,7 @@ async fn debian(package: &str, name: &str) -> Result<PathBuf> {
     if find("apt-get").is_none() {
         bail!("{name} is missing: install it (Debian package {package})");
     }
-    let folder = cache::entry("debian", package, &Key::default(), async |fresh| {
+    let dir = cache::entry("debian", package, &Key::default(), async |fresh| {
         let download = async || {
             let mut download = program("apt-get", ["-q", "download", package]);
             let download = output(download.current_dir(&fresh));
@@ -66,7 +66,7 @@ async fn debian(package: &str, name: &str) -> Result<PathBuf> {
         output(unpack.current_dir(&fresh)).await.map(drop)
     })
     .await?;
-    Ok(folder.join("usr/bin").join(name))
+    Ok(dir.join("usr/bin").join(name))
 }
 
 pub async fn actionlint() -> Result<PathBuf> {
@@ -77,8 +77,8 @@ pub async fn actionlint() -> Result<PathBuf> {
 /// The Azure Storage emulator.
 pub async fn azurite() -> Result<PathBuf> {
     let wanted = format!("azurite@{AZURITE}");
-    let folder = packages("azurite", &[&wanted, AZURITE_BEFORE]).await?;
-    Ok(folder.join(".bin/azurite-blob"))
+    let dir = packages("azurite", &[&wanted, AZURITE_BEFORE]).await?;
+    Ok(dir.join(".bin/azurite-blob"))
 }
 
 /// Returns the `node_modules` directory for browser tests.
@@ -88,11 +88,11 @@ pub async fn browser_libraries() -> Result<PathBuf> {
 
 /// Installs npm packages, and returns their `node_modules` directory.
 async fn packages(name: &str, wanted: &[&str]) -> Result<PathBuf> {
-    host::bring(&[("nodejs", "node"), ("npm", "npm")]).await?;
+    host::ensure_packages(&[("nodejs", "node"), ("npm", "npm")]).await?;
     let key = wanted
         .iter()
         .fold(Key::default(), |key, text| key.text(text));
-    let folder = cache::entry("npm", name, &key, async |fresh| {
+    let dir = cache::entry("npm", name, &key, async |fresh| {
         let quietly = ["install", "--no-audit", "--no-fund", "--ignore-scripts"];
         let mut npm = program("npm", quietly);
         npm.arg("--prefix").arg(fresh).args(wanted);
@@ -100,7 +100,7 @@ async fn packages(name: &str, wanted: &[&str]) -> Result<PathBuf> {
         step(&long, output(&mut npm)).await.map(drop)
     })
     .await?;
-    Ok(folder.join("node_modules"))
+    Ok(dir.join("node_modules"))
 }
 
 /// The Python package's dependencies and tools, without the package itself.
@@ -110,11 +110,11 @@ pub async fn python() -> Result<python::Tools> {
         ("python3", "python3"),
         ("python3-pip", "pip"),
     ];
-    host::bring(PROGRAMS).await?;
+    host::ensure_packages(PROGRAMS).await?;
     let version = output(&mut program("python3", ["--version"])).await?;
     let named = workspace().join(python::PACKAGE).join("pyproject.toml");
     let key = Key::default().text(&version).file(&named)?;
-    let folder = cache::entry("python", "checks", &key, async |fresh| {
+    let dir = cache::entry("python", "checks", &key, async |fresh| {
         step(
             "Install the tools for Python (once)",
             python::install(&fresh),
@@ -122,7 +122,7 @@ pub async fn python() -> Result<python::Tools> {
         .await
     })
     .await?;
-    Ok(python::Tools { folder })
+    Ok(python::Tools { dir })
 }
 
 /// A published Go binary at a pinned version.
@@ -132,8 +132,14 @@ pub async fn installed(name: &str, package: &str, version: &str, long: &str) -> 
         .text(package)
         .text(version);
     let wanted = format!("{package}@{version}");
-    let folder = cache::entry("go", name, &key, async |fresh| {
-        let mut go = go(["install", "-trimpath", QUICKLY, "-ldflags=-s -w", &wanted]);
+    let dir = cache::entry("go", name, &key, async |fresh| {
+        let mut go = go([
+            "install",
+            "-trimpath",
+            FAST_BUILD_FLAGS,
+            "-ldflags=-s -w",
+            &wanted,
+        ]);
         go.env("GOBIN", fresh);
         step(
             &format!("Build {name} {version} (once, {long})"),
@@ -143,7 +149,7 @@ pub async fn installed(name: &str, package: &str, version: &str, long: &str) -> 
         .map(drop)
     })
     .await?;
-    Ok(folder.join(name))
+    Ok(dir.join(name))
 }
 
 pub fn go<const N: usize>(arguments: [&str; N]) -> tokio::process::Command {

@@ -15,7 +15,7 @@ const OLDER_KEPT: usize = 3;
 /// `$XDG_CACHE_HOME/taskstore`, or `~/.cache/taskstore`.
 pub fn root() -> Result<PathBuf> {
     let base = match std::env::var_os("XDG_CACHE_HOME") {
-        Some(folder) => PathBuf::from(folder),
+        Some(dir) => PathBuf::from(dir),
         None => PathBuf::from(
             std::env::var_os("HOME").context("neither XDG_CACHE_HOME nor HOME is set")?,
         )
@@ -59,15 +59,15 @@ pub async fn entry<F>(
 where
     F: Future<Output = Result<()>>,
 {
-    let shelf = root()?.join(kind);
-    let finished = shelf.join(format!("{name}-{}", key.short()));
+    let parent = root()?.join(kind);
+    let finished = parent.join(format!("{name}-{}", key.short()));
     if finished.is_dir() {
         return Ok(finished);
     }
-    let fresh = shelf.join(format!(".{name}.new"));
-    fs::create_dir_all(&shelf)?;
+    let fresh = parent.join(format!(".{name}.new"));
+    fs::create_dir_all(&parent)?;
     // If two processes want the same entry, the second waits and then finds it.
-    let _lock = lock(&shelf.join(format!(".{name}.lock"))).await?;
+    let _lock = lock(&parent.join(format!(".{name}.lock"))).await?;
     if finished.is_dir() {
         return Ok(finished);
     }
@@ -77,7 +77,7 @@ where
     fs::create_dir(&fresh)?;
     build(fresh.clone()).await?;
     fs::rename(&fresh, &finished)?;
-    forget_old(&shelf, name)?;
+    evict_old(&parent, name)?;
     Ok(finished)
 }
 
@@ -95,10 +95,10 @@ pub async fn lock(path: &Path) -> Result<fs::File> {
     .await?
 }
 
-fn forget_old(shelf: &Path, name: &str) -> Result<()> {
+fn evict_old(parent: &Path, name: &str) -> Result<()> {
     let prefix = format!("{name}-");
     let mut entries: Vec<(SystemTime, PathBuf)> = Vec::new();
-    for entry in fs::read_dir(shelf)? {
+    for entry in fs::read_dir(parent)? {
         let entry = entry?;
         let file = entry.file_name();
         let rest = file.to_str().and_then(|file| file.strip_prefix(&prefix));

@@ -10,11 +10,11 @@
 //! bash file F   written to F for later blocks; also `python file` and `yaml file`
 //! ```
 
-use std::fmt::Write;
+use std::fmt::{self, Write};
 
 /// Where blocks run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum Target {
     Dev,
     Cluster,
     Python,
@@ -22,12 +22,32 @@ pub enum Place {
 
 #[derive(Debug, PartialEq, Eq)]
 enum Fence<'a> {
-    Run(Place),
+    Run(Target),
     Apply,
     File(&'a str),
     /// Not run.
     Shown,
 }
+
+/// A code fence that looks runnable, but does not say where it runs.
+#[derive(Debug, PartialEq, Eq)]
+pub struct UnknownFence {
+    line: usize,
+    info: String,
+}
+
+impl fmt::Display for UnknownFence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { line, info } = self;
+        write!(
+            f,
+            "line {line}: `{info}` must be sh dev, sh cluster, sh python, sh shown WHY, yaml apply, or bash, python \
+             or yaml file NAME"
+        )
+    }
+}
+
+impl std::error::Error for UnknownFence {}
 
 /// Kills a page's background jobs when its script exits.
 const BEGIN: &str = "set -eu\ntrap 'kill $(jobs -p) 2> /dev/null || true' EXIT\n";
@@ -35,7 +55,7 @@ const BEGIN: &str = "set -eu\ntrap 'kill $(jobs -p) 2> /dev/null || true' EXIT\n
 const END: &str = "END-OF-THE-BLOCK";
 
 /// Returns a page's blocks for one target as a bash script, or `None` if there are none.
-pub fn script(page: &str, place: Place) -> Result<Option<String>, String> {
+pub fn script(page: &str, target: Target) -> Result<Option<String>, UnknownFence> {
     let mut script = BEGIN.to_owned();
     let mut runs = false;
     let mut lines = page.lines().enumerate();
@@ -43,7 +63,10 @@ pub fn script(page: &str, place: Place) -> Result<Option<String>, String> {
         let Some(info) = line.trim_start().strip_prefix("```") else {
             continue;
         };
-        let fence = fence(info).map_err(|why| format!("line {}: {why}", at + 1))?;
+        let fence = fence(info).ok_or_else(|| UnknownFence {
+            line: at + 1,
+            info: info.to_owned(),
+        })?;
         let indent = line.len() - line.trim_start().len();
         let block = lines.by_ref().map(|(_, line)| line);
         let block = block.take_while(|line| line.trim() != "```");
@@ -51,12 +74,12 @@ pub fn script(page: &str, place: Place) -> Result<Option<String>, String> {
         let block = block.map(|line| line.get(indent..).unwrap_or_default());
         let text: String = block.flat_map(|line| [line, "\n"]).collect();
         let written = match fence {
-            Fence::Run(here) if here == place => {
+            Fence::Run(here) if here == target => {
                 runs = true;
                 script.push_str(&text);
                 Ok(())
             }
-            Fence::Apply if place == Place::Cluster => {
+            Fence::Apply if target == Target::Cluster => {
                 write!(script, "kubectl apply -f - <<'{END}'\n{text}{END}\n")
             }
             Fence::File(name) => write!(script, "cat > {name} <<'{END}'\n{text}{END}\n"),
@@ -67,21 +90,18 @@ pub fn script(page: &str, place: Place) -> Result<Option<String>, String> {
     Ok(runs.then_some(script))
 }
 
-/// Parses a fence's info string. An unmarked shell block is an error, because it would never be tested.
-fn fence(info: &str) -> Result<Fence<'_>, String> {
+/// Parses a fence's info string. Returns `None` for an unmarked shell block, because it would never be tested.
+fn fence(info: &str) -> Option<Fence<'_>> {
     let words: Vec<&str> = info.split_whitespace().collect();
     match words.as_slice() {
-        ["sh", "dev"] => Ok(Fence::Run(Place::Dev)),
-        ["sh", "cluster"] => Ok(Fence::Run(Place::Cluster)),
-        ["sh", "python"] => Ok(Fence::Run(Place::Python)),
-        ["sh", "shown", _, ..] => Ok(Fence::Shown),
-        ["yaml", "apply"] => Ok(Fence::Apply),
-        ["bash" | "python" | "yaml", "file", name] => Ok(Fence::File(name)),
-        ["sh" | "bash" | "shell" | "console", ..] | ["yaml" | "python", _, ..] => Err(format!(
-            "`{info}` is none of sh dev, sh cluster, sh python, sh shown WHY, yaml apply, and bash, python or yaml \
-             file NAME"
-        )),
-        _ => Ok(Fence::Shown),
+        ["sh", "dev"] => Some(Fence::Run(Target::Dev)),
+        ["sh", "cluster"] => Some(Fence::Run(Target::Cluster)),
+        ["sh", "python"] => Some(Fence::Run(Target::Python)),
+        ["sh", "shown", _, ..] => Some(Fence::Shown),
+        ["yaml", "apply"] => Some(Fence::Apply),
+        ["bash" | "python" | "yaml", "file", name] => Some(Fence::File(name)),
+        ["sh" | "bash" | "shell" | "console", ..] | ["yaml" | "python", _, ..] => None,
+        _ => Some(Fence::Shown),
     }
 }
 
@@ -130,20 +150,20 @@ nine
 ";
 
     #[test]
-    fn each_place_gets_its_blocks_in_order() {
+    fn each_target_gets_its_blocks_in_order() {
         let file = format!("cat > seven.sh <<'{END}'\neight\n{END}\n");
         let apply = format!("kubectl apply -f - <<'{END}'\nkind: Four\n{END}\n");
         let dev = format!("{BEGIN}one\n{file}");
-        assert_eq!(script(PAGE, Place::Dev), Ok(Some(dev)));
+        assert_eq!(script(PAGE, Target::Dev), Ok(Some(dev)));
         let cluster = format!("{BEGIN}two <<X\n  three\nX\n{apply}{file}");
-        assert_eq!(script(PAGE, Place::Cluster), Ok(Some(cluster)));
+        assert_eq!(script(PAGE, Target::Cluster), Ok(Some(cluster)));
         let python = format!("{BEGIN}{file}nine\n");
-        assert_eq!(script(PAGE, Place::Python), Ok(Some(python)));
-        assert_eq!(script("```json\n{}\n```\n", Place::Dev), Ok(None));
+        assert_eq!(script(PAGE, Target::Python), Ok(Some(python)));
+        assert_eq!(script("```json\n{}\n```\n", Target::Dev), Ok(None));
     }
 
     #[test]
-    fn a_shell_block_without_a_known_word_is_refused_by_its_line() {
+    fn unmarked_shell_block_is_rejected_with_its_line() {
         for info in [
             "sh",
             "sh shown",
@@ -153,16 +173,16 @@ nine
             "yaml aply",
             "python flie a.py",
         ] {
-            let refused = script(&format!("\n```{info}\n```\n"), Place::Dev);
+            let refused = script(&format!("\n```{info}\n```\n"), Target::Dev);
             assert!(
-                refused.is_err_and(|why| why.starts_with(&format!("line 2: `{info}`"))),
+                refused.is_err_and(|why| why.to_string().starts_with(&format!("line 2: `{info}`"))),
                 "{info}"
             );
         }
     }
 
     #[test]
-    fn words_are_replaced_as_far_in_as_they_stand() {
+    fn replacements_keep_indentation() {
         let words = [
             ("localhost:7400", "localhost:1".to_owned()),
             ("region: here", "endpoint: a\npathStyle: true".to_owned()),

@@ -30,7 +30,7 @@ const LOCK_WAIT: &str = "-oDPkg::Lock::Timeout=300";
 /// Checks everything that the local cluster needs and installs what it may.
 pub async fn prepare() -> Result<()> {
     require_root()?;
-    bring(PACKAGES).await?;
+    ensure_packages(PACKAGES).await?;
     // A failure is ignored: the modules are mostly built in or loaded, and a missing one gives a clearer error later.
     let _ = output(&mut program(
         "modprobe",
@@ -48,8 +48,8 @@ pub async fn prepare() -> Result<()> {
 }
 
 /// Installs the Debian packages whose file or binary is missing.
-pub async fn bring(packages: &[(&str, &str)]) -> Result<()> {
-    let missing = packages.iter().filter(|(_, proof)| !present(proof));
+pub async fn ensure_packages(packages: &[(&str, &str)]) -> Result<()> {
+    let missing = packages.iter().filter(|(_, marker)| !present(marker));
     let missing: Vec<&str> = missing.map(|(package, _)| *package).collect();
     match missing.is_empty() {
         true => Ok(()),
@@ -103,10 +103,10 @@ async fn install(missing: &[&str]) -> Result<()> {
     Ok(())
 }
 
-fn present(proof: &str) -> bool {
-    if proof.starts_with('/') {
-        Path::new(proof).exists()
+fn present(marker: &str) -> bool {
+    if marker.starts_with('/') {
+        Path::new(marker).exists()
     } else {
-        find(proof).is_some()
+        find(marker).is_some()
     }
 }

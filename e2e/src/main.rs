@@ -18,7 +18,7 @@ struct Arguments {
     command: Command,
 }
 
-#[derive(Subcommand)]
+#[derive(Subcommand, Debug)]
 enum Command {
     /// Build a release: images, binaries, charts, `install.yaml`, the Python package and checksums
     Artifacts(artifacts::Artifacts),
@@ -41,12 +41,13 @@ enum Command {
     /// The speed of the store beside that of Redis with two replicas.
     Peers(peers::Settings),
     /// Run end-to-end tests on Kubernetes
-    Stories(tests::Selection),
+    #[command(alias = "stories")]
+    E2e(tests::Selection),
     /// Run all checks and tests, or the named ones
     Verify(verify::Selection),
 }
 
-#[derive(Subcommand)]
+#[derive(Subcommand, Debug)]
 enum ClusterCommand {
     /// Create the cluster, or restart its killed nodes
     Up,
@@ -70,7 +71,8 @@ enum ClusterCommand {
         nodes: Vec<String>,
     },
     /// Reconnect a partitioned node
-    Mend { node: String },
+    #[command(alias = "mend")]
+    Heal { node: String },
     /// Run the volume provisioner (used by the control plane)
     #[command(hide = true)]
     Provision(local::Provisioner),
@@ -90,8 +92,8 @@ async fn main() -> ExitCode {
 async fn run(command: Command) -> Result<ExitCode> {
     match command {
         Command::Artifacts(settings) => {
-            let folder = artifacts::write(&settings).await?;
-            println!("{}", folder.display());
+            let dir = artifacts::write(&settings).await?;
+            println!("{}", dir.display());
             Ok(ExitCode::SUCCESS)
         }
         Command::Cluster(command) => cluster(command).await.map(|()| ExitCode::SUCCESS),
@@ -102,7 +104,7 @@ async fn run(command: Command) -> Result<ExitCode> {
         Command::Images(settings) => artifacts::push(&settings).await.map(|()| ExitCode::SUCCESS),
         Command::Manifest => manifest::write().await.map(|()| ExitCode::SUCCESS),
         Command::Peers(settings) => peers::main(&settings).await.map(|()| ExitCode::SUCCESS),
-        Command::Stories(selection) => tests::main(&selection).await,
+        Command::E2e(selection) => tests::main(&selection).await,
         Command::Verify(selection) => verify::main(&selection).await,
     }
 }
@@ -112,8 +114,8 @@ async fn cluster(command: ClusterCommand) -> Result<()> {
         ClusterCommand::Up => up().await,
         ClusterCommand::Down { keep_bucket } => {
             let buckets = match keep_bucket {
-                true => local::Buckets::Stay,
-                false => local::Buckets::Go,
+                true => local::Buckets::Keep,
+                false => local::Buckets::Delete,
             };
             local::down(buckets).await
         }
@@ -129,10 +131,10 @@ async fn cluster(command: ClusterCommand) -> Result<()> {
         ClusterCommand::Kill { node } => local::kill(local::node(&node)?).await,
         ClusterCommand::Start { node } => local::start(local::node(&node)?).await,
         ClusterCommand::Cut { nodes } => {
-            let island = nodes.iter().map(|node| local::node(node));
-            local::cut(&island.collect::<Result<Vec<_>>>()?).await
+            let partition = nodes.iter().map(|node| local::node(node));
+            local::cut(&partition.collect::<Result<Vec<_>>>()?).await
         }
-        ClusterCommand::Mend { node } => local::mend(local::node(&node)?).await,
+        ClusterCommand::Heal { node } => local::heal(local::node(&node)?).await,
         ClusterCommand::Provision(provisioner) => provisioner.run().await,
     }
 }
@@ -142,8 +144,8 @@ async fn up() -> Result<()> {
     let found = local::up().await?;
     local::serve_buckets().await?;
     let state = match found {
-        local::Found::Made => format!("up after {:.1} s", start.elapsed().as_secs_f64()),
-        local::Found::Running => "already up".to_owned(),
+        local::Startup::Created => format!("up after {:.1} s", start.elapsed().as_secs_f64()),
+        local::Startup::Running => "already up".to_owned(),
     };
     say(&format!("The local cluster is {state}. To use it:"));
     println!(
@@ -152,4 +154,36 @@ async fn up() -> Result<()> {
     );
     println!("export PATH={}/bin:$PATH", local::layout::STATE);
     Ok(())
+}
+
+#[cfg(test)]
+mod cli_tests {
+    use super::*;
+
+    fn parse(line: &str) -> Result<Command, clap::Error> {
+        let words = ["harness"].into_iter().chain(line.split(' '));
+        Arguments::try_parse_from(words).map(|arguments| arguments.command)
+    }
+
+    #[test]
+    fn aliases_mean_the_same_as_the_documented_names() {
+        for (alias, documented) in [
+            ("stories create", "e2e create"),
+            ("e2e --slice 7", "e2e --sample 7"),
+            ("cluster mend worker-1", "cluster heal worker-1"),
+            ("verify stories page", "verify e2e ui"),
+            (
+                "artifacts --registry r --only-here",
+                "artifacts --registry r --native-only",
+            ),
+        ] {
+            let parsed = |line| format!("{:?}", parse(line).expect(line));
+            assert_eq!(parsed(alias), parsed(documented));
+        }
+    }
+
+    #[test]
+    fn unknown_check_is_rejected() {
+        assert!(parse("verify fmt nonsense").is_err());
+    }
 }

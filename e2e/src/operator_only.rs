@@ -7,7 +7,7 @@ use std::path::Path;
 
 #[derive(clap::Args, Debug, Default)]
 pub struct Selection {
-    /// `crashes`, `figures` or both; `--clusters 1000`; `--jobs 8`
+    /// `crashes`, `measurements` or both; `--clusters 1000`; `--jobs 8`
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     pub arguments: Vec<String>,
 }

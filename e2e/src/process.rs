@@ -8,7 +8,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
 /// Debian keeps system tools in directories that are not in an ordinary user's PATH.
-const SYSTEM_FOLDERS: &[&str] = &["/usr/local/sbin", "/usr/sbin", "/sbin"];
+const SYSTEM_DIRS: &[&str] = &["/usr/local/sbin", "/usr/sbin", "/sbin"];
 
 /// The unit of times in /proc.
 const TICKS_A_SECOND: f64 = 100.0;
@@ -16,8 +16,8 @@ const TICKS_A_SECOND: f64 = 100.0;
 /// Returns the user's PATH followed by the system directories.
 pub fn search_path() -> OsString {
     let own = std::env::var_os("PATH").unwrap_or_default();
-    let folders = std::env::split_paths(&own).chain(SYSTEM_FOLDERS.iter().map(Into::into));
-    std::env::join_paths(folders).expect("folders of a split PATH hold no separator")
+    let dirs = std::env::split_paths(&own).chain(SYSTEM_DIRS.iter().map(Into::into));
+    std::env::join_paths(dirs).expect("PATH entries contain no separator")
 }
 
 /// Returns the time since this process started, or since `taskstore-start` did if that is the parent. It includes
@@ -42,7 +42,7 @@ pub fn age() -> Result<Duration> {
 /// Looks a binary up in the search path.
 pub fn find(name: &str) -> Option<std::path::PathBuf> {
     std::env::split_paths(&search_path())
-        .map(|folder| folder.join(name))
+        .map(|dir| dir.join(name))
         .find(|file| file.is_file())
 }
 

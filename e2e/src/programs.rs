@@ -56,27 +56,27 @@ pub async fn compile_for(
             format!("gcc-{}-linux-gnu", architecture.rust.replace('_', "-")),
             format!("{}-linux-gnu-gcc", architecture.rust),
         );
-        host::bring(&[(&package, &linker)]).await?;
+        host::ensure_packages(&[(&package, &linker)]).await?;
         targets.push(format!("--target={target}"));
         targets.push(format!("--config=target.{target}.linker='{linker}'"));
     }
     let named = names.iter().flat_map(|name| ["--bin", name]);
     let what = named.chain(targets.iter().map(String::as_str));
     let own = run(build, &format!("Compile {}", names.join(", ")), what).await?;
-    let profile = own.file_name().context("a profile has a folder")?;
-    let target = target_folder().await?;
-    let folder = |one: &Architecture| target.join(host.replacen(here.rust, one.rust, 1));
+    let profile = own.file_name().context("a profile has a directory")?;
+    let target = target_dir().await?;
+    let dir = |one: &Architecture| target.join(host.replacen(here.rust, one.rust, 1));
     Ok(architectures
         .iter()
-        .map(|one| folder(one).join(profile))
+        .map(|one| dir(one).join(profile))
         .collect())
 }
 
 /// Compiles an example with the quick profile, and returns its path.
 pub async fn example(name: &str) -> Result<PathBuf> {
     let step = format!("Compile the example {name}");
-    let folder = run(Build::Quick, &step, ["--example", name]).await?;
-    Ok(folder.join("examples").join(name))
+    let dir = run(Build::Quick, &step, ["--example", name]).await?;
+    Ok(dir.join("examples").join(name))
 }
 
 async fn run<'a>(
@@ -84,13 +84,13 @@ async fn run<'a>(
     name: &str,
     what: impl IntoIterator<Item = &'a str>,
 ) -> Result<PathBuf> {
-    let (alias, folder) = match build {
+    let (alias, dir) = match build {
         Build::Quick => ("quick", "quick"),
         Build::Image => ("programs", "image"),
     };
     step(name, output(cargo(&[alias]).args(what))).await?;
-    let target = target_folder().await?.join(host_triple().await?);
-    Ok(target.join(folder))
+    let target = target_dir().await?.join(host_triple().await?);
+    Ok(target.join(dir))
 }
 
 /// A cargo command in the checkout. This package's variables are removed, because a build script that reads them would
@@ -100,18 +100,18 @@ pub fn cargo(arguments: &[&str]) -> tokio::process::Command {
         std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()),
         arguments,
     );
-    let told = std::env::vars_os().map(|(name, _)| name).filter(|name| {
+    let inherited = std::env::vars_os().map(|(name, _)| name).filter(|name| {
         let name = name.to_string_lossy();
         name.starts_with("CARGO_MANIFEST_") || name.starts_with("CARGO_PKG_")
     });
-    for name in told {
+    for name in inherited {
         command.env_remove(name);
     }
     command.current_dir(workspace());
     command
 }
 
-pub async fn target_folder() -> Result<PathBuf> {
+pub async fn target_dir() -> Result<PathBuf> {
     #[derive(Deserialize)]
     struct Metadata {
         target_directory: PathBuf,
@@ -129,15 +129,15 @@ async fn host_triple() -> Result<String> {
 pub fn workspace() -> &'static Path {
     harness()
         .parent()
-        .expect("this crate is one folder below the workspace")
+        .expect("this crate is one level below the workspace")
 }
 
 /// This crate's directory in the current checkout. The binary may have been built in another checkout that shares the
 /// target directory.
 pub fn harness() -> &'static Path {
-    static FOLDER: LazyLock<PathBuf> = LazyLock::new(|| {
+    static DIR: LazyLock<PathBuf> = LazyLock::new(|| {
         let now = std::env::var_os("CARGO_MANIFEST_DIR");
         now.map_or_else(|| env!("CARGO_MANIFEST_DIR").into(), PathBuf::from)
     });
-    &FOLDER
+    &DIR
 }

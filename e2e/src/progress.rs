@@ -5,9 +5,9 @@ use std::future::Future;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-const STILL_ALIVE_EVERY: Duration = Duration::from_secs(10);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
 /// Shorter steps are left out of the time summary.
-const WORTH_TELLING: Duration = Duration::from_secs(5);
+const SUMMARY_THRESHOLD: Duration = Duration::from_secs(5);
 
 /// The long steps of this run, in order of completion.
 static SPENT: Mutex<Vec<(String, Duration)>> = Mutex::new(Vec::new());
@@ -16,7 +16,8 @@ static SPENT: Mutex<Vec<(String, Duration)>> = Mutex::new(Vec::new());
 pub async fn step<T>(name: &str, work: impl Future<Output = Result<T>>) -> Result<T> {
     let start = Instant::now();
     tokio::pin!(work);
-    let mut ticks = tokio::time::interval_at((start + STILL_ALIVE_EVERY).into(), STILL_ALIVE_EVERY);
+    let mut ticks =
+        tokio::time::interval_at((start + HEARTBEAT_INTERVAL).into(), HEARTBEAT_INTERVAL);
     loop {
         tokio::select! {
             done = &mut work => {
@@ -32,14 +33,14 @@ pub async fn step<T>(name: &str, work: impl Future<Output = Result<T>>) -> Resul
 
 /// Adds an entry to the time summary.
 pub fn spent(name: &str, time: Duration) {
-    if time >= WORTH_TELLING {
+    if time >= SUMMARY_THRESHOLD {
         let mut spent = SPENT.lock().expect("no holder panics");
         spent.push((name.to_owned(), time));
     }
 }
 
 /// One line per long step. Concurrent steps add up to more than the total.
-pub fn where_time_went() -> String {
+pub fn time_summary() -> String {
     let spent = SPENT.lock().expect("no holder panics");
     let rows = spent.iter().map(|(name, time)| row(name, *time) + "\n");
     rows.collect()

@@ -1,12 +1,12 @@
 //! Checks the Python package: formatting, lints, types, tests against a real member, and the examples in its docs. They
 //! run concurrently, because the tests mostly wait.
 
-use crate::docs::{Place, rewritten, script};
+use crate::docs::{Target, rewritten, script};
 use crate::process::{output, program, search_path};
 use crate::programs::{NODE, compile, workspace};
 use crate::release::charts;
 use crate::{binaries, host};
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result};
 use std::ffi::OsString;
 use std::fs;
 use std::net::TcpListener;
@@ -23,12 +23,12 @@ const TESTS_AT_A_TIME: &str = "-n8";
 /// The package's dependencies and development tools.
 pub struct Tools {
     /// The directory that `install` has filled.
-    pub folder: PathBuf,
+    pub dir: PathBuf,
 }
 
 impl Tools {
     /// Puts the package and its dependencies on PYTHONPATH, and keeps bytecode out of the checkout.
-    pub fn equip(&self, command: &mut Command) {
+    pub fn add_python_path(&self, command: &mut Command) {
         let libraries = [workspace().join(PACKAGE).join("src"), self.libraries()];
         command
             .env("PYTHONPATH", joined(libraries))
@@ -39,17 +39,17 @@ impl Tools {
     fn path(&self, first: &[PathBuf]) -> OsString {
         let known = search_path();
         let tools = [self.libraries().join("bin")];
-        let folders = first.iter().cloned().chain(tools);
-        joined(folders.chain(std::env::split_paths(&known)))
+        let dirs = first.iter().cloned().chain(tools);
+        joined(dirs.chain(std::env::split_paths(&known)))
     }
 
     fn libraries(&self) -> PathBuf {
-        self.folder.join("libraries")
+        self.dir.join("libraries")
     }
 
     fn run(&self, name: &str, arguments: &[&str]) -> Command {
         let mut command = program(name, arguments);
-        self.equip(&mut command);
+        self.add_python_path(&mut command);
         command
             .env("PATH", self.path(&[]))
             .current_dir(workspace().join(PACKAGE));
@@ -58,7 +58,7 @@ impl Tools {
 }
 
 pub async fn check() -> Result<()> {
-    host::bring(&[("redis-server", "redis-server")]).await?;
+    host::ensure_packages(&[("redis-server", "redis-server")]).await?;
     let tools = binaries::python().await?;
     let programs = compile(&[NODE]).await?;
     let manifest = workspace()
@@ -85,7 +85,7 @@ pub async fn check() -> Result<()> {
 /// Runs the examples of the Python docs in a temporary directory.
 async fn page(tools: &Tools, programs: PathBuf) -> Result<String> {
     let text = fs::read_to_string(workspace().join(PAGE)).context(PAGE)?;
-    let commands = script(&text, Place::Python).map_err(|why| anyhow!("{PAGE}, {why}"))?;
+    let commands = script(&text, Target::Python).context(PAGE)?;
     let commands = commands.with_context(|| format!("{PAGE} has nothing to run"))?;
     let (client, health) = (free_port()?, free_port()?);
     let serve = format!("taskstore dev --client-port {client} --health-port {health}");
@@ -94,8 +94,8 @@ async fn page(tools: &Tools, programs: PathBuf) -> Result<String> {
         ("taskstore dev", serve),
         (&*format!("./{PACKAGE}"), package),
     ];
-    let folder = tempfile::tempdir()?;
-    let at = folder.path();
+    let dir = tempfile::tempdir()?;
+    let at = dir.path();
     fs::write(at.join("page.sh"), rewritten(&commands, &words))?;
     let mut bash = program("timeout", ["--kill-after=5", SECONDS_MAX, "bash", "-x"]);
     bash.arg("page.sh")
@@ -107,12 +107,12 @@ async fn page(tools: &Tools, programs: PathBuf) -> Result<String> {
         .env("PIP_USER", "1")
         .env("PIP_BREAK_SYSTEM_PACKAGES", "1")
         .env("PIP_NO_INDEX", "1")
-        .env("PIP_FIND_LINKS", tools.folder.join("wheels"));
+        .env("PIP_FIND_LINKS", tools.dir.join("wheels"));
     output(&mut bash).await.context(PAGE)
 }
 
-fn joined(folders: impl IntoIterator<Item = PathBuf>) -> OsString {
-    std::env::join_paths(folders).expect("folders of a split PATH and of ours hold no separator")
+fn joined(dirs: impl IntoIterator<Item = PathBuf>) -> OsString {
+    std::env::join_paths(dirs).expect("PATH entries contain no separator")
 }
 
 /// Returns a port that is free now.
@@ -121,8 +121,8 @@ fn free_port() -> Result<u16> {
 }
 
 /// Installs the package's dependencies and tools into `dir`.
-pub async fn install(folder: &Path) -> Result<()> {
-    let wheels = folder.join("wheels");
+pub async fn install(dir: &Path) -> Result<()> {
+    let wheels = dir.join("wheels");
     let mut collect = program("pip", ["wheel", "--quiet", "--wheel-dir"]);
     collect
         .arg(&wheels)
@@ -141,7 +141,7 @@ pub async fn install(folder: &Path) -> Result<()> {
     let mut install = program("pip", ["install", "--quiet", "--no-index", "--no-deps"]);
     install
         .arg("--target")
-        .arg(folder.join("libraries"))
+        .arg(dir.join("libraries"))
         .args(others);
     output(&mut install).await.map(drop)
 }

@@ -1,6 +1,6 @@
 //! `cargo verify`: runs all checks in order, or the named ones, and prints a summary.
 
-use crate::cluster::local::{self, Found};
+use crate::cluster::local::{self, Startup};
 use crate::cluster::{Cluster, Kind};
 use crate::process::{output, program};
 use crate::programs::{Build, NODE, OPERATOR, cargo, workspace};
@@ -17,12 +17,13 @@ use tokio::process::Command;
 #[derive(Args, Debug)]
 pub struct Selection {
     /// Checks to run [default: all]
-    pub parts: Vec<String>,
+    #[arg(value_parser = check_name)]
+    pub checks: Vec<String>,
     /// Run all e2e tests and all iterations of the randomized tests, as before a release
     #[arg(long)]
     pub all: bool,
     /// Seed for the randomized tests and the sample of e2e tests
-    #[arg(long, value_name = "TEXT")]
+    #[arg(long)]
     pub seed: Option<String>,
     /// List the checks and exit
     #[arg(long)]
@@ -31,13 +32,13 @@ pub struct Selection {
 
 /// How much of the randomized and e2e tests to run.
 #[derive(Clone, Debug)]
-enum Extent {
+enum Coverage {
     All,
     /// A sample, which the seed chooses.
     Sample(String),
 }
 
-impl std::fmt::Display for Extent {
+impl std::fmt::Display for Coverage {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::All => write!(f, "--all"),
@@ -46,25 +47,25 @@ impl std::fmt::Display for Extent {
     }
 }
 
-struct Part {
+struct Check {
     name: &'static str,
     what: &'static str,
-    run: fn(Extent) -> BoxFuture<'static, Result<()>>,
+    run: fn(Coverage) -> BoxFuture<'static, Result<()>>,
 }
 
-macro_rules! parts {
+macro_rules! checks {
     ($($name:literal $what:literal => $function:expr;)*) => {
-        vec![$(Part {
+        vec![$(Check {
             name: $name,
             what: $what,
-            run: |extent| Box::pin($function(extent)),
+            run: |coverage| Box::pin($function(coverage)),
         }),*]
     };
 }
 
 /// The fastest checks come first, so that a mistake shows in seconds.
-fn parts() -> Vec<Part> {
-    parts! {
+fn checks() -> Vec<Check> {
+    checks! {
         "fmt" "formatting of Rust and Go" => |_| fmt();
         "imports" "import rules and file conventions" => |_| only("tidy");
         "clippy" "lints of all code" => |_| clippy();
@@ -77,49 +78,54 @@ fn parts() -> Vec<Part> {
         "charts" "Helm charts, alerts and charts/install.yaml" => |_| charts();
         "images" "both images contain one file and run as non-root; with --all, their size" => image_contents;
         "ui" "the web UI in a real browser" => |_| page::check();
-        "operator" "operator crashes during a create, and its load with 20 clusters, against a real API server" => |_| before_api_server();
-        "e2e" "end-to-end tests on a real Kubernetes cluster" => play;
+        "operator" "operator crashes during a create, and its load with 20 clusters, against a real API server" => |_| operator_scenario();
+        "e2e" "end-to-end tests on a real Kubernetes cluster" => e2e;
     }
 }
 
+/// Parses the name of a check, or its alias.
+fn check_name(given: &str) -> Result<String> {
+    let name = match given {
+        "stories" => "e2e",
+        "page" => "ui",
+        name => name,
+    };
+    if !checks().iter().any(|check| check.name == name) {
+        bail!("unknown check; see --list");
+    }
+    Ok(name.to_owned())
+}
+
 pub async fn main(selection: &Selection) -> Result<ExitCode> {
-    let all = parts();
+    let all = checks();
     if selection.list {
         all.iter()
-            .for_each(|part| println!("{:<10} {}", part.name, part.what));
+            .for_each(|check| println!("{:<10} {}", check.name, check.what));
         return Ok(ExitCode::SUCCESS);
     }
-    let unknown: Vec<&String> = selection
-        .parts
-        .iter()
-        .filter(|name| !all.iter().any(|part| part.name == **name))
-        .collect();
-    if !unknown.is_empty() {
-        bail!("unknown checks {unknown:?}; see --list");
-    }
-    let chosen = all.iter().filter(|part| {
-        selection.parts.is_empty() || selection.parts.iter().any(|name| name == part.name)
+    let chosen = all.iter().filter(|check| {
+        selection.checks.is_empty() || selection.checks.iter().any(|name| name == check.name)
     });
-    let extent = match (selection.all, &selection.seed) {
-        (true, _) => Extent::All,
-        (false, Some(seed)) => Extent::Sample(seed.clone()),
-        (false, None) => Extent::Sample(format!("{:08x}", fastrand::u32(..))),
+    let coverage = match (selection.all, &selection.seed) {
+        (true, _) => Coverage::All,
+        (false, Some(seed)) => Coverage::Sample(seed.clone()),
+        (false, None) => Coverage::Sample(format!("{:08x}", fastrand::u32(..))),
     };
     let mut lines = Vec::new();
     let mut failed = 0;
-    for part in chosen {
-        eprintln!("== {}: {}", part.name, part.what);
+    for check in chosen {
+        eprintln!("== {}: {}", check.name, check.what);
         let start = Instant::now();
-        let outcome = (part.run)(extent.clone()).await;
+        let outcome = (check.run)(coverage.clone()).await;
         let seconds = start.elapsed().as_secs_f64();
         if let Err(error) = &outcome {
-            eprintln!("{} failed: {error:#}", part.name);
-            eprintln!("To rerun it: cargo verify {} {extent}", part.name);
+            eprintln!("{} failed: {error:#}", check.name);
+            eprintln!("To rerun it: cargo verify {} {coverage}", check.name);
             failed += 1;
         }
         lines.push(format!(
             "{:<10} {seconds:>7.1} s  {}",
-            part.name,
+            check.name,
             if outcome.is_ok() { "ok" } else { "FAILED" }
         ));
     }
@@ -152,11 +158,11 @@ async fn only(program: &str) -> Result<()> {
     cargo_run(&["quick-test", "--workspace", "--test", program]).await
 }
 
-async fn test(extent: Extent) -> Result<()> {
+async fn test(coverage: Coverage) -> Result<()> {
     let mut test = cargo(&["quick-test", "--workspace", "--no-fail-fast"]);
-    match extent {
-        Extent::All => test.env("TASKSTORE_TRIALS", "all"),
-        Extent::Sample(seed) => test.env("TASKSTORE_SEED", seed),
+    match coverage {
+        Coverage::All => test.env("TASKSTORE_TRIALS", "all"),
+        Coverage::Sample(seed) => test.env("TASKSTORE_SEED", seed),
     };
     succeeded(&mut test).await
 }
@@ -192,19 +198,19 @@ async fn charts() -> Result<()> {
 }
 
 /// Release images take many minutes to build, so only `--all` checks them.
-async fn image_contents(extent: Extent) -> Result<()> {
-    if given().is_some() {
+async fn image_contents(coverage: Coverage) -> Result<()> {
+    if external_kubeconfig().is_some() {
         say("skipped: an external cluster runs the images that you pushed");
         return Ok(());
     }
     crate::host::prepare().await?;
-    let product = match extent {
-        Extent::All => images::packed(Build::Image).await?,
-        Extent::Sample(_) => images::product().await?,
+    let product = match coverage {
+        Coverage::All => images::packed(Build::Image).await?,
+        Coverage::Sample(_) => images::product().await?,
     };
     for (image, name) in [(&product.node, NODE), (&product.operator, OPERATOR)] {
         let sizes = images::check(image, name).await?;
-        if matches!(extent, Extent::All) {
+        if matches!(coverage, Coverage::All) {
             images::check_size(image, &sizes)?;
         }
         say(&format!(
@@ -218,7 +224,7 @@ async fn image_contents(extent: Extent) -> Result<()> {
 }
 
 /// Runs one operator scenario. `cargo operator` runs all.
-async fn before_api_server() -> Result<()> {
+async fn operator_scenario() -> Result<()> {
     let arguments = ["--clusters", "20", "--story", "create-3"]
         .map(String::from)
         .to_vec();
@@ -226,31 +232,31 @@ async fn before_api_server() -> Result<()> {
 }
 
 /// Runs the e2e tests, and deletes the cluster afterwards if this run created it.
-async fn play(extent: Extent) -> Result<()> {
+async fn e2e(coverage: Coverage) -> Result<()> {
     let selection = tests::Selection {
         names: Vec::new(),
-        slice: match extent {
-            Extent::All => None,
-            Extent::Sample(seed) => Some(seed),
+        sample: match coverage {
+            Coverage::All => None,
+            Coverage::Sample(seed) => Some(seed),
         },
         repeat: 1,
         minutes: 1,
         // Tests mostly wait, and those that need exclusive access run alone anyway.
         jobs: 3,
-        kubeconfig: given(),
+        kubeconfig: external_kubeconfig(),
         keep: false,
         installed: false,
         list: false,
     };
     let cluster = Cluster::open(selection.kubeconfig.as_deref()).await?;
     let report = tests::run(&cluster, &selection).await;
-    if cluster.kind == Kind::Local(Found::Made) {
-        local::down(local::Buckets::Go)
+    if cluster.kind == Kind::Local(Startup::Created) {
+        local::down(local::Buckets::Delete)
             .await
             .context("delete the cluster after the e2e tests")?;
     }
     let report = report?;
-    eprint!("{}", report.figures.table());
+    eprint!("{}", report.measurements.table());
     if !report.failed.is_empty() {
         bail!(
             "{} of {} e2e tests failed:\n{}",
@@ -262,7 +268,7 @@ async fn play(extent: Extent) -> Result<()> {
     Ok(())
 }
 
-fn given() -> Option<std::path::PathBuf> {
+fn external_kubeconfig() -> Option<std::path::PathBuf> {
     std::env::var_os("TASKSTORE_KUBECONFIG").map(Into::into)
 }
 

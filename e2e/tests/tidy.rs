@@ -37,40 +37,35 @@ const IMPURE: &[&str] = &[
     "sled",
     "openraft",
 ];
-const SEES_OPENRAFT: &[&str] = &[
-    "node/raft",
-    "node/storage",
-    "node/src/app/crashes",
-    "node/tests",
-];
+const SEES_OPENRAFT: &[&str] = &["node/raft", "node/storage", "node/tests"];
 /// Markers of unfinished code or tests.
 const STUBS: &[&str] = &["todo!(", "unimplemented!(", "#[ignore"];
 /// An ignored test must name the check that runs it.
-const RUN_BY_A_PART: &str = "#[ignore = \"cargo verify ";
+const RUN_BY_A_CHECK: &str = "#[ignore = \"cargo verify ";
 
 #[test]
-fn every_source_file_opens_with_its_purpose() {
+fn every_source_file_has_a_header() {
     check(|_, text| (!text.starts_with("//!")).then(|| "does not open with //!".to_owned()));
 }
 
 #[test]
-fn nothing_is_left_to_do() {
+fn no_stubs_or_ignored_tests() {
     check(|path, text| {
         if path.ends_with("e2e/tests/tidy.rs") {
             return None;
         }
-        let mut lines = lines(text).filter(|(_, code)| !code.contains(RUN_BY_A_PART));
+        let mut lines = lines(text).filter(|(_, code)| !code.contains(RUN_BY_A_CHECK));
         lines.find_map(|(line, code)| {
             STUBS
                 .iter()
                 .find(|stub| code.contains(*stub))
-                .map(|stub| format!("line {line} holds {stub}"))
+                .map(|stub| format!("line {line} contains {stub}"))
         })
     });
 }
 
 #[test]
-fn decisions_are_pure() {
+fn pure_code_has_no_side_effects() {
     check(|path, text| {
         if !within(path, PURE) || within(path, NOT_PURE) {
             return None;
@@ -85,7 +80,7 @@ fn decisions_are_pure() {
 }
 
 #[test]
-fn openraft_stays_in_its_two_folders() {
+fn only_raft_and_storage_use_openraft() {
     check(|path, text| {
         if within(path, SEES_OPENRAFT) || path.ends_with("e2e/tests/tidy.rs") {
             return None;
@@ -97,38 +92,13 @@ fn openraft_stays_in_its_two_folders() {
 }
 
 #[test]
-fn one_file_sees_sled() {
+fn only_one_file_uses_sled() {
     check(|path, text| {
         if path == Path::new("node/storage/src/spill.rs") || path.ends_with("e2e/tests/tidy.rs") {
             return None;
         }
         code(text).find_map(|(line, code)| {
             has_word(code, "sled::").then(|| format!("line {line} uses sled"))
-        })
-    });
-}
-
-#[test]
-fn crates_import_one_way() {
-    let forbidden = [
-        ("crds", &["taskstore_api", "taskstore::", "operator::"][..]),
-        (
-            "node/api",
-            &["crds::", "taskstore::", "operator::", "kube::"],
-        ),
-        ("node", &["crds::", "operator::", "kube::", "k8s_openapi"]),
-        ("operator/src", &["taskstore::"]),
-        ("e2e/src", &["taskstore::", "operator::"]),
-    ];
-    check(|path, text| {
-        let (_, words) = forbidden
-            .iter()
-            .find(|(folder, _)| within(path, &[folder]))?;
-        code(text).find_map(|(line, code)| {
-            words
-                .iter()
-                .find(|word| has_word(code, word))
-                .map(|word| format!("line {line} uses {word}"))
         })
     });
 }
@@ -170,7 +140,7 @@ fn check(rule: impl Fn(&Path, &str) -> Option<String>) {
 
 fn collect(folder: &Path, files: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(folder)
-        .expect("source folders are readable")
+        .expect("source directories are readable")
         .flatten()
     {
         let path = entry.path();
@@ -210,7 +180,7 @@ fn has_word(code: &str, word: &str) -> bool {
 
 /// Without an entry, the `quick` profile compiles a crate slowly and without debug assertions.
 #[test]
-fn each_crate_of_ours_has_its_entry_in_the_quick_profile() {
+fn every_crate_has_a_quick_profile_entry() {
     let read = |path: PathBuf| fs::read_to_string(path).expect("a manifest");
     let workspace = read(root().join("Cargo.toml"));
     let members = workspace

@@ -23,11 +23,11 @@ pub struct Request {
     pub uri: String,
     user: User,
     object_ref: Option<ObjectRef>,
-    response_status: Option<Answer>,
+    response_status: Option<ResponseStatus>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
-struct Answer {
+struct ResponseStatus {
     code: Option<u16>,
 }
 
@@ -57,13 +57,16 @@ impl Request {
 
     /// Whether this is part of the operator's periodic check of a cluster's Secrets. That includes reading the cluster
     /// itself, which the operator does before it acts.
-    pub fn is_look_at_secrets(&self) -> bool {
+    pub fn is_secret_check(&self) -> bool {
         let read = ["secrets", "configmaps", "taskstoreclusters"];
         self.verb == "get" && read.contains(&self.resource())
     }
 
     pub fn has_changed_something(&self) -> bool {
-        let code = self.response_status.as_ref().and_then(|answer| answer.code);
+        let code = self
+            .response_status
+            .as_ref()
+            .and_then(|response| response.code);
         !READS.contains(&self.verb.as_str()) && code.is_none_or(|code| code < 400)
     }
 }

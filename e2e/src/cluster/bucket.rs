@@ -51,21 +51,21 @@ pub fn url(prefix: &str) -> String {
 }
 
 /// Returns the bucket's directory, in which each object is a file.
-pub fn folder() -> PathBuf {
+pub fn dir() -> PathBuf {
     buckets().join(S3_BUCKET)
 }
 
 /// Creates the bucket, and starts the server if it does not run yet. An existing bucket stays as it is.
 pub async fn make() -> Result<()> {
     crate::cluster::local::serve_buckets().await?;
-    let folder = folder();
-    fs::create_dir_all(&folder).with_context(|| format!("make {}", folder.display()))
+    let dir = dir();
+    fs::create_dir_all(&dir).with_context(|| format!("make {}", dir.display()))
 }
 
 /// Writes the encryption key to a directory, so that this machine can read the bucket too.
-pub fn write_keys(folder: &Path) -> Result<()> {
-    fs::create_dir_all(folder)?;
-    let file = folder.join(KEY_ID);
+pub fn write_keys(dir: &Path) -> Result<()> {
+    fs::create_dir_all(dir)?;
+    let file = dir.join(KEY_ID);
     fs::write(&file, KEY).with_context(|| format!("write {}", file.display()))
 }
 

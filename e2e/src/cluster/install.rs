@@ -21,7 +21,7 @@ pub const CRDS_RELEASE: &str = "taskstore-crds";
 const TAKE_OVER: &str = "--take-ownership";
 const WAIT: &str = "--timeout=180s";
 /// Timeout of the body in `with_values`. It must expire before the test's own, or the values would not be restored.
-const PLAY_LIMIT: Duration = Duration::from_mins(8);
+const BODY_TIMEOUT: Duration = Duration::from_mins(8);
 
 /// Builds and loads the images, applies `charts/install.yaml`, and waits for the operator. A second call upgrades it.
 pub async fn from_checkout(cluster: &Cluster) -> Result<Product> {
@@ -53,7 +53,7 @@ pub async fn with_helm(cluster: &Cluster) -> Result<Product> {
 
 /// Builds the images and loads them onto the nodes. An external cluster pulls the images that the user has pushed.
 async fn product(cluster: &Cluster) -> Result<Product> {
-    if cluster.kind == Kind::Given {
+    if cluster.kind == Kind::External {
         return pushed();
     }
     let product = images::product().await?;
@@ -73,7 +73,7 @@ async fn product(cluster: &Cluster) -> Result<Product> {
 
 /// Installs or upgrades both charts; `values` are further `--set` arguments of the operator's.
 pub async fn charts(cluster: &Cluster, product: &Product, values: &[&str]) -> Result<()> {
-    let folder = |name: &str| {
+    let dir = |name: &str| {
         workspace()
             .join("charts")
             .join(name)
@@ -85,7 +85,7 @@ pub async fn charts(cluster: &Cluster, product: &Product, values: &[&str]) -> Re
             "upgrade",
             "--install",
             CRDS_RELEASE,
-            &folder("taskstore-crds"),
+            &dir("taskstore-crds"),
             "--namespace",
             NAMESPACE,
             "--create-namespace",
@@ -104,7 +104,7 @@ pub async fn charts(cluster: &Cluster, product: &Product, values: &[&str]) -> Re
         ));
     }
     set.extend(values.iter().map(|value| (*value).to_owned()));
-    let chart = folder("taskstore");
+    let chart = dir("taskstore");
     let mut arguments = vec![
         "upgrade",
         "--install",
@@ -127,7 +127,7 @@ pub async fn charts(cluster: &Cluster, product: &Product, values: &[&str]) -> Re
 pub async fn with_values(
     cluster: &Cluster,
     values: &str,
-    play: impl Future<Output = Result<()>>,
+    body: impl Future<Output = Result<()>>,
 ) -> Result<()> {
     let chart = workspace().join("charts/taskstore");
     let chart = chart.to_string_lossy();
@@ -140,17 +140,19 @@ pub async fn with_values(
         "--set",
         values,
     ];
-    let told = match cluster.helm(&[&upgrade[..], &in_namespace].concat()).await {
-        Ok(_) => match timeout(PLAY_LIMIT, play).await {
-            Ok(played) => played,
-            Err(_) => Err(anyhow!("timed out after {} s", PLAY_LIMIT.as_secs())),
+    let outcome = match cluster.helm(&[&upgrade[..], &in_namespace].concat()).await {
+        Ok(_) => match timeout(BODY_TIMEOUT, body).await {
+            Ok(ended) => ended,
+            Err(_) => Err(anyhow!("timed out after {} s", BODY_TIMEOUT.as_secs())),
         },
         Err(error) => Err(error),
     };
     let rollback = ["rollback", RELEASE];
-    let back = cluster.helm(&[&rollback[..], &in_namespace].concat()).await;
-    told?;
-    back.context("roll back the operator's values").map(drop)
+    let rolled_back = cluster.helm(&[&rollback[..], &in_namespace].concat()).await;
+    outcome?;
+    rolled_back
+        .context("roll back the operator's values")
+        .map(drop)
 }
 
 /// Returns the images that the user has pushed to the registry from which an external cluster pulls.

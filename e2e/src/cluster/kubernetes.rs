@@ -1,7 +1,7 @@
 //! Upstream Kubernetes binaries for the local cluster. They come from conda-forge if a conda tool is installed, which
 //! takes seconds, and are built from source otherwise.
 
-use crate::binaries::{QUICKLY, go, go_version};
+use crate::binaries::{FAST_BUILD_FLAGS, go, go_version};
 use crate::cache::{self, Key};
 use crate::process::{find, output, program};
 use crate::programs::harness;
@@ -49,7 +49,7 @@ pub struct Kubernetes {
 pub async fn programs() -> Result<Kubernetes> {
     let components = components().await?;
     let coredns = match packages().await {
-        Some(folder) => folder.join("coredns"),
+        Some(dir) => dir.join("coredns"),
         None => {
             let sources = harness().join("kubernetes/coredns");
             let built = build("coredns", &sources, "", "about a minute");
@@ -70,8 +70,8 @@ pub async fn components() -> Result<PathBuf> {
         Some(other) => bail!("{CHOICE} must be {PACKAGED} or {BUILT}, not {other:?}"),
     }
     if chosen.as_deref() != Some(BUILT) {
-        if let Some(folder) = packages().await {
-            return Ok(folder);
+        if let Some(dir) = packages().await {
+            return Ok(dir);
         }
         if chosen.is_some() {
             let tools = TOOLS.join(", ");
@@ -91,8 +91,8 @@ pub async fn components() -> Result<PathBuf> {
 
 /// Returns the directory with conda-forge's binaries, or `None` if they are unavailable.
 pub async fn packages() -> Option<PathBuf> {
-    static FOLDER: OnceCell<Option<PathBuf>> = OnceCell::const_new();
-    let folder = FOLDER.get_or_init(async || {
+    static DIR: OnceCell<Option<PathBuf>> = OnceCell::const_new();
+    let dir = DIR.get_or_init(async || {
         let tool = TOOLS.into_iter().find(|tool| find(tool).is_some())?;
         let key = PACKAGES
             .iter()
@@ -102,7 +102,7 @@ pub async fn packages() -> Option<PathBuf> {
             step(&long, fetch(tool, &fresh)).await
         });
         match fetched.await {
-            Ok(folder) => Some(folder),
+            Ok(dir) => Some(dir),
             Err(error) => {
                 say(&format!(
                     "cannot fetch Kubernetes from conda-forge: {error:#}"
@@ -111,12 +111,12 @@ pub async fn packages() -> Option<PathBuf> {
             }
         }
     });
-    folder.await.clone()
+    dir.await.clone()
 }
 
 /// Puts the packages' binaries into a directory.
-async fn fetch(tool: &str, folder: &Path) -> Result<()> {
-    let whole = folder.join("environment");
+async fn fetch(tool: &str, dir: &Path) -> Result<()> {
+    let whole = dir.join("environment");
     let programs = match tool {
         "pixi" => {
             let mut pixi = program(tool, ["global", "install", "--environment=kubernetes"]);
@@ -132,19 +132,19 @@ async fn fetch(tool: &str, folder: &Path) -> Result<()> {
     };
     for program in fs::read_dir(programs)? {
         let program = program?;
-        fs::rename(program.path(), folder.join(program.file_name()))?;
+        fs::rename(program.path(), dir.join(program.file_name()))?;
     }
     Ok(fs::remove_dir_all(whole)?)
 }
 
 /// Builds a Go module, and links the component names to it.
-async fn build(name: &str, folder: &Path, flags: &str, long: &str) -> Result<PathBuf> {
+async fn build(name: &str, dir: &Path, flags: &str, long: &str) -> Result<PathBuf> {
     let mut key = Key::default()
         .text(&go_version().await?)
-        .text(QUICKLY)
+        .text(FAST_BUILD_FLAGS)
         .text(flags);
     for file in ["main.go", "go.mod", "go.sum"] {
-        key = key.file(&folder.join(file))?;
+        key = key.file(&dir.join(file))?;
     }
     cache::entry("go", name, &key, async |fresh| {
         let flags = format!("-ldflags=-s -w {flags}");
@@ -152,11 +152,11 @@ async fn build(name: &str, folder: &Path, flags: &str, long: &str) -> Result<Pat
             "build",
             "-trimpath",
             "-buildvcs=false",
-            QUICKLY,
+            FAST_BUILD_FLAGS,
             &flags,
             "-o",
         ]);
-        go.arg(fresh.join(name)).current_dir(folder);
+        go.arg(fresh.join(name)).current_dir(dir);
         step(&format!("Build {name} (once, {long})"), output(&mut go)).await?;
         if name == "kubernetes" {
             for component in COMPONENTS {

@@ -27,7 +27,7 @@ fn read(line: &str) -> Result<(String, f64)> {
 }
 
 /// Keeps only the admin request counters. WatchStatus is excluded, because it changes nothing.
-pub fn orders(mut metrics: Metrics) -> Metrics {
+pub fn admin_requests(mut metrics: Metrics) -> Metrics {
     metrics.retain(|name, _| {
         name.starts_with("taskstore_admin_requests_total") && !name.contains("WatchStatus")
     });

@@ -18,9 +18,9 @@ use std::path::{Path, PathBuf};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// The cluster on this machine, whose nodes may be killed. The run that created it may also delete it.
-    Local(local::Found),
+    Local(local::Startup),
     /// The user's cluster, in which the harness only adds and removes its own objects.
-    Given,
+    External,
 }
 
 #[derive(Clone, Debug)]
@@ -54,7 +54,7 @@ impl Cluster {
             None => kubernetes::components().await?.join("kubectl"),
         };
         Ok(Self {
-            kind: Kind::Given,
+            kind: Kind::External,
             kubeconfig,
             kubectl,
         })
@@ -77,7 +77,7 @@ impl Cluster {
 
     /// Runs Helm and returns its output. Prefers the user's Helm on an external cluster.
     pub async fn helm(&self, arguments: &[&str]) -> Result<String> {
-        let own = find("helm").filter(|_| self.kind == Kind::Given);
+        let own = find("helm").filter(|_| self.kind == Kind::External);
         let helm = match own {
             Some(file) => file,
             None => binaries::helm().await?,
@@ -101,7 +101,7 @@ impl Cluster {
     pub async fn load(&self, archive: &Path) -> Result<()> {
         match self.kind {
             Kind::Local(_) => local::load(archive).await,
-            Kind::Given => {
+            Kind::External => {
                 bail!("cannot load images into an external cluster: push them to its registry")
             }
         }

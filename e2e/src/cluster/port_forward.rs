@@ -1,24 +1,24 @@
 //! Port forwards to the members, for clusters whose pod network is unreachable from this machine.
 
 use crate::cluster::Cluster;
-use crate::cluster::store::READY_LIMIT;
+use crate::cluster::store::READY_TIMEOUT;
 use anyhow::{Context, Result};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-const TRY_AGAIN: Duration = Duration::from_millis(300);
+const RETRY_DELAY: Duration = Duration::from_millis(300);
 
 /// Running port forwards, which end when this is dropped.
 #[derive(Debug)]
-pub struct Forward {
+pub struct PortForward {
     /// One address per pod.
     pub addresses: Vec<String>,
     _kept_open: JoinSet<()>,
 }
 
-impl Forward {
+impl PortForward {
     /// Starts the port forwards and returns once every pod is reachable.
     pub async fn open(
         cluster: &Cluster,
@@ -43,17 +43,17 @@ impl Forward {
                         .stderr(Stdio::null())
                         .status()
                         .await;
-                    tokio::time::sleep(TRY_AGAIN).await;
+                    tokio::time::sleep(RETRY_DELAY).await;
                 }
             });
         }
         for address in &addresses {
             let start = Instant::now();
             while let Err(error) = TcpStream::connect(address).await {
-                if start.elapsed() > READY_LIMIT {
+                if start.elapsed() > READY_TIMEOUT {
                     return Err(error).context("kubectl port-forward cannot reach any member");
                 }
-                tokio::time::sleep(TRY_AGAIN).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
         }
         Ok(Self {

@@ -1,6 +1,6 @@
 //! A handle to one TaskStoreCluster, to wait for it, connect to it and inject faults.
 
-use crate::cluster::port_forward::Forward;
+use crate::cluster::port_forward::PortForward;
 use crate::cluster::{Cluster, Kind};
 use crate::cluster::{install, local};
 use anyhow::{Context, Result, bail};
@@ -20,9 +20,9 @@ use tokio::sync::OnceCell;
 use tokio::time::timeout;
 
 /// Timeout of every wait in a test. It allows for image pulls, pod restarts and membership changes on a busy machine.
-pub const READY_LIMIT: Duration = Duration::from_secs(180);
+pub const READY_TIMEOUT: Duration = Duration::from_secs(180);
 /// The same limit for kubectl.
-pub const KUBECTL_LIMIT: &str = "--timeout=180s";
+pub const KUBECTL_TIMEOUT: &str = "--timeout=180s";
 /// Connections per client, each to any member. The client fails over between them.
 const CONNECTIONS: usize = 3;
 
@@ -38,7 +38,7 @@ pub struct Store {
     pub identity: Option<Identity>,
     /// Bearer token file, for a cluster with access rules.
     pub token_file: Option<PathBuf>,
-    forward: Arc<OnceCell<Forward>>,
+    forward: Arc<OnceCell<PortForward>>,
 }
 
 impl Store {
@@ -122,7 +122,7 @@ impl Store {
 
     pub async fn pod_gone(&self, pod: &str) -> Result<()> {
         let gone = |pod: Option<&Pod>| pod.is_none();
-        timeout(READY_LIMIT, await_condition(self.pods_api(), pod, gone))
+        timeout(READY_TIMEOUT, await_condition(self.pods_api(), pod, gone))
             .await
             .with_context(|| format!("pod {pod} did not terminate"))??;
         Ok(())
@@ -148,7 +148,7 @@ impl Store {
     /// Returns the pod of the leader, as the operator last saw it.
     pub async fn leader(&self) -> Result<String> {
         let named = |cluster: &TaskStoreCluster| leader(cluster).is_some();
-        let cluster = self.until("a leader", READY_LIMIT, named).await?;
+        let cluster = self.until("a leader", READY_TIMEOUT, named).await?;
         leader(&cluster).context("the condition just held")
     }
 
@@ -170,7 +170,7 @@ impl Store {
         let uid = api.get(pod).await?.metadata.uid;
         api.delete(pod, how).await?;
         let another = |found: Option<&Pod>| found.is_some_and(|found| found.metadata.uid != uid);
-        timeout(READY_LIMIT, await_condition(api, pod, another))
+        timeout(READY_TIMEOUT, await_condition(api, pod, another))
             .await
             .with_context(|| format!("pod {pod} was not recreated"))??;
         Ok(())
@@ -178,12 +178,12 @@ impl Store {
 
     /// Returns the addresses at which this machine reaches the members.
     async fn addresses(&self) -> Result<Vec<String>> {
-        if self.cluster.kind == Kind::Given {
+        if self.cluster.kind == Kind::External {
             let open = async {
                 let status = self.get().await?.status.unwrap_or_default();
                 let members = status.members.into_iter();
                 let pods: Vec<String> = members.map(|member| member.pod).collect();
-                Forward::open(&self.cluster, &self.namespace, &pods, CLIENT_PORT).await
+                PortForward::open(&self.cluster, &self.namespace, &pods, CLIENT_PORT).await
             };
             return Ok(self
                 .forward
@@ -212,7 +212,7 @@ impl Store {
 
     /// Returns one address for each member, which leads to that member alone.
     pub async fn address_of_each(&self) -> Result<Vec<String>> {
-        if self.cluster.kind == Kind::Given {
+        if self.cluster.kind == Kind::External {
             return self.addresses().await;
         }
         let pods = self.pods().await?.into_iter();
@@ -268,12 +268,12 @@ impl Store {
 
 /// The active operator, which holds the Lease.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Acting {
+pub struct ActiveOperator {
     /// Identifies one process, so it changes on a restart even in the same pod.
     pub holder: String,
 }
 
-impl Acting {
+impl ActiveOperator {
     /// Returns the operator's pod. The holder is the pod's name with a random suffix for each process.
     pub fn pod(&self) -> &str {
         let pod = self.holder.rsplit_once('-');
@@ -283,45 +283,48 @@ impl Acting {
 
 /// Returns the node of the active operator, so that tests about members can leave that node alone.
 pub async fn operator_node(kube: &kube::Client) -> Result<Option<String>> {
-    let acting = acting_operator(kube, None).await?;
+    let active = active_operator(kube, None).await?;
     let pods: Api<Pod> = Api::namespaced(kube.clone(), install::NAMESPACE);
     // An operator that has just ended may still hold the Lease.
-    let pod = pods.get_opt(acting.pod()).await?;
+    let pod = pods.get_opt(active.pod()).await?;
     Ok(pod.and_then(|pod| pod.spec?.node_name))
 }
 
 /// Waits until an operator other than `other` acts. If `other` crashed, that takes until its Lease expires.
-pub async fn acting_operator(kube: &kube::Client, other: Option<&Acting>) -> Result<Acting> {
+pub async fn active_operator(
+    kube: &kube::Client,
+    other: Option<&ActiveOperator>,
+) -> Result<ActiveOperator> {
     let leases: Api<Lease> = Api::namespaced(kube.clone(), install::NAMESPACE);
-    let acting = |lease: Option<&Lease>| {
+    let active = |lease: Option<&Lease>| {
         let holder = lease.and_then(holder)?.to_owned();
-        Some(Acting { holder }).filter(|acting| Some(acting) != other)
+        Some(ActiveOperator { holder }).filter(|active| Some(active) != other)
     };
-    let held = |lease: Option<&Lease>| acting(lease).is_some();
+    let held = |lease: Option<&Lease>| active(lease).is_some();
     let wait = await_condition(leases, install::DEPLOYMENT, held);
-    let lease = timeout(READY_LIMIT, wait)
+    let lease = timeout(READY_TIMEOUT, wait)
         .await
         .with_context(|| format!("no operator but {other:?} leads"))??;
-    acting(lease.as_ref()).context("the operators' Lease is gone")
+    active(lease.as_ref()).context("the operators' Lease is gone")
 }
 
 /// Crashes the active operator, so that its Lease is not released. Returns which one it was.
-pub async fn kill_operator(cluster: &Cluster, kube: &kube::Client) -> Result<Acting> {
+pub async fn kill_operator(cluster: &Cluster, kube: &kube::Client) -> Result<ActiveOperator> {
     let pods: Api<Pod> = Api::namespaced(kube.clone(), install::NAMESPACE);
     let mut gone = None;
     loop {
-        let acting = acting_operator(kube, gone.as_ref()).await?;
-        let Some(pod) = pods.get_opt(acting.pod()).await? else {
+        let active = active_operator(kube, gone.as_ref()).await?;
+        let Some(pod) = pods.get_opt(active.pod()).await? else {
             // The holder's pod is gone already, and another operator takes the Lease over soon.
-            gone = Some(acting);
+            gone = Some(active);
             continue;
         };
         crash(cluster, pod.metadata.uid.as_deref()).await?;
         let now = DeleteParams::default().grace_period(0);
-        pods.delete(acting.pod(), &now)
+        pods.delete(active.pod(), &now)
             .await
-            .with_context(|| format!("delete {}", acting.pod()))?;
-        return Ok(acting);
+            .with_context(|| format!("delete {}", active.pod()))?;
+        return Ok(active);
     }
 }
 
@@ -330,7 +333,7 @@ pub async fn kill_operator(cluster: &Cluster, kube: &kube::Client) -> Result<Act
 async fn crash(cluster: &Cluster, uid: Option<&str>) -> Result<()> {
     match cluster.kind {
         Kind::Local(_) => local::kill_pod(uid.context("a pod has a UID")?).await,
-        Kind::Given => Ok(()),
+        Kind::External => Ok(()),
     }
 }
 
@@ -344,7 +347,7 @@ fn leader(cluster: &TaskStoreCluster) -> Option<String> {
 }
 
 /// Whether a condition has this reason.
-pub fn says(cluster: &TaskStoreCluster, kind: ConditionType, reason: Reason) -> bool {
+pub fn has_reason(cluster: &TaskStoreCluster, kind: ConditionType, reason: Reason) -> bool {
     let conditions = cluster.status.as_ref().map(|status| &status.conditions);
     conditions
         .and_then(|conditions| get(conditions, kind))

@@ -91,7 +91,7 @@ mod tests {
         libncurses6 (>= 6), libtinfo6 (>= 6)\nSize: 13008\nDescription: Correct you\n Size: 1\n";
 
     #[test]
-    fn a_stanza_is_read_by_its_fields_and_not_by_its_description() {
+    fn stanza_parsing_ignores_the_description() {
         let finding = read(STANZA);
         assert_eq!(
             (finding.package.as_str(), finding.installed_kib),
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn totals_notice_findings_that_changed_places() {
+    fn totals_detect_swapped_findings() {
         let (one, two) = (read("Package: a"), read("Package: b"));
         let mut right = Totals::default();
         right.add(1, &one);

@@ -10,12 +10,12 @@ mod index;
 mod report;
 mod work;
 
-use crate::cluster::store::{self, KUBECTL_LIMIT, READY_LIMIT, Store};
+use crate::cluster::store::{self, KUBECTL_TIMEOUT, READY_TIMEOUT, Store};
 use crate::cluster::{Cluster, Kind};
 use crate::cluster::{install, local};
 use crate::process;
 use crate::programs::{self, NODE, OPERATOR, workspace};
-use crate::progress::{say, spent, step, where_time_went};
+use crate::progress::{say, spent, step, time_summary};
 use anyhow::{Result, bail};
 use clap::Args;
 use load::ledger::Ledger;
@@ -35,7 +35,7 @@ const PRODUCERS: usize = 3;
 const WORKERS: usize = 4;
 const SHOW_EVERY: Duration = Duration::from_secs(2);
 /// If no task completes for this long, the rest are reported lost. No failover takes that long.
-const STANDSTILL: Duration = Duration::from_secs(90);
+const STALL_TIMEOUT: Duration = Duration::from_secs(90);
 
 #[derive(Args, Debug)]
 pub struct Settings {
@@ -65,13 +65,13 @@ pub async fn main(settings: &Settings) -> Result<ExitCode> {
     }
     step("Clean up the previous demo", remove(&cluster)).await?;
     cluster.kubectl(&["create", "namespace", NAMESPACE]).await?;
-    let report = play(&cluster, NAMESPACE, settings.tasks).await?;
+    let report = run_demo(&cluster, NAMESPACE, settings.tasks).await?;
     print!("{}", report.table());
-    look_around(&cluster);
+    print_next_steps(&cluster);
     println!(
         "Time spent ({:.1} minutes):\n{}",
         process::age()?.as_secs_f64() / 60.0,
-        where_time_went()
+        time_summary()
     );
     println!("{}", report.last_line());
     Ok(if report.is_good() {
@@ -82,7 +82,7 @@ pub async fn main(settings: &Settings) -> Result<ExitCode> {
 }
 
 /// Runs the demo in an existing, empty namespace.
-pub async fn play(cluster: &Cluster, namespace: &str, tasks: Option<usize>) -> Result<Report> {
+pub async fn run_demo(cluster: &Cluster, namespace: &str, tasks: Option<usize>) -> Result<Report> {
     let mut stanzas = step("Read the Debian package index", index::stanzas()).await?;
     stanzas.truncate(tasks.unwrap_or(usize::MAX));
     let store = Store::open(cluster, namespace, NAME).await?;
@@ -90,7 +90,7 @@ pub async fn play(cluster: &Cluster, namespace: &str, tasks: Option<usize>) -> R
     step("Apply the example and wait for Ready", apply(&store)).await?;
     let ready_seconds = applied.elapsed().as_secs_f64();
 
-    let expected = direct(&stanzas);
+    let expected = expected_totals(&stanzas);
     let tasks = stanzas.len();
     let began = Instant::now();
     let (ledger, kills) = run(&store, stanzas).await?;
@@ -98,7 +98,7 @@ pub async fn play(cluster: &Cluster, namespace: &str, tasks: Option<usize>) -> R
     let queue = work::queue(store.client().await?);
     let held = step("Read all results back", work::held(&queue)).await?;
     let healed = step("Wait until all members are Ready again", async {
-        store.healed(REPLICAS, READY_LIMIT).await
+        store.healed(REPLICAS, READY_TIMEOUT).await
     })
     .await?;
     Ok(Report {
@@ -113,10 +113,10 @@ pub async fn play(cluster: &Cluster, namespace: &str, tasks: Option<usize>) -> R
     })
 }
 
-fn direct(stanzas: &[String]) -> index::Totals {
+fn expected_totals(stanzas: &[String]) -> index::Totals {
     let mut totals = index::Totals::default();
-    for (place, stanza) in stanzas.iter().enumerate() {
-        totals.add(place + 1, &index::read(stanza));
+    for (offset, stanza) in stanzas.iter().enumerate() {
+        totals.add(offset + 1, &index::read(stanza));
     }
     totals
 }
@@ -127,7 +127,7 @@ async fn remove(cluster: &Cluster) -> Result<()> {
         "namespace",
         NAMESPACE,
         "--ignore-not-found",
-        KUBECTL_LIMIT,
+        KUBECTL_TIMEOUT,
     ];
     cluster.kubectl(&namespace).await.map(drop)
 }
@@ -138,7 +138,7 @@ async fn apply(store: &Store) -> Result<()> {
     let example = example.to_string_lossy();
     let apply = ["--namespace", &store.namespace, "apply", "-f", &example];
     cluster.kubectl(&apply).await?;
-    store.ready(REPLICAS, READY_LIMIT).await.map(drop)
+    store.ready(REPLICAS, READY_TIMEOUT).await.map(drop)
 }
 
 /// Runs producers, workers and kills until every task is settled or progress stalls.
@@ -174,15 +174,15 @@ async fn run(store: &Store, stanzas: Vec<String>) -> Result<(Arc<Ledger>, Kills)
                     "{:>6.1} s  {:>6} created  {:>6} settled of {all}",
                     began.elapsed().as_secs_f64(), now.created, now.completed,
                 ));
-                if moved.0.elapsed() > STANDSTILL {
-                    say(&format!("nothing was settled for {} s", STANDSTILL.as_secs()));
+                if moved.0.elapsed() > STALL_TIMEOUT {
+                    say(&format!("nothing was settled for {} s", STALL_TIMEOUT.as_secs()));
                     killer.abort();
                     bail!("tasks={all} settled={}: the rest is lost", now.completed);
                 }
             }
         }
     }
-    match tokio::time::timeout(READY_LIMIT, &mut killer).await {
+    match tokio::time::timeout(READY_TIMEOUT, &mut killer).await {
         Ok(kills) => Ok((ledger, kills??)),
         Err(_) => bail!("timed out waiting for the failovers"),
     }
@@ -212,13 +212,13 @@ async fn kill(store: Store, ledger: Arc<Ledger>, all: usize) -> Result<Kills> {
     ));
     progress.wait_for(|now| now.completed >= all).await?;
     kills.operator_gap = ledger.take_gap();
-    let after = store::acting_operator(&store.kube, Some(&before)).await?;
+    let after = store::active_operator(&store.kube, Some(&before)).await?;
     kills.operator_after = after.pod().to_owned();
     Ok(kills)
 }
 
-fn look_around(cluster: &Cluster) {
-    let local = cluster.kind != Kind::Given;
+fn print_next_steps(cluster: &Cluster) {
+    let local = cluster.kind != Kind::External;
     let path = format!("\n  export PATH={}/bin:$PATH", local::layout::STATE);
     let down = "\nTo remove the whole local cluster:\n  cargo cluster down";
     println!(

@@ -65,7 +65,7 @@ impl Report {
     }
 
     /// Returns the measurements that repeated runs compare.
-    pub fn figures(&self) -> [(&'static str, f64); 3] {
+    pub fn measurements(&self) -> [(&'static str, f64); 3] {
         let gap_ms = |gap: Duration| gap.as_secs_f64() * 1e3;
         [
             ("demo_seconds", self.seconds),

@@ -52,12 +52,12 @@ impl Job for Packages {
         let mut taken = self.taken.lock().unwrap_or_else(PoisonError::into_inner);
         let mut bytes = 0;
         let left = self.stanzas[*taken..].iter().take(BATCH).enumerate();
-        let fits = left.take_while(|(place, stanza)| {
+        let fits = left.take_while(|(offset, stanza)| {
             bytes += stanza.len();
-            *place == 0 || bytes <= BATCH_BYTES
+            *offset == 0 || bytes <= BATCH_BYTES
         });
-        let task = |(place, stanza): (usize, &String)| v1::NewTask {
-            id: (*taken + place + 1).to_string(),
+        let task = |(offset, stanza): (usize, &String)| v1::NewTask {
+            id: (*taken + offset + 1).to_string(),
             kind: "package".to_owned(),
             payload: stanza.clone().into(),
             content_type: "text/plain".to_owned(),

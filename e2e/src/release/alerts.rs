@@ -27,8 +27,8 @@ pub async fn check(rendered: &str) -> Result<()> {
         .iter()
         .map(|query| json!({"record": "query", "expr": query}));
     let rules: Vec<_> = rules.collect();
-    let folder = tempfile::tempdir()?;
-    let file = |name: &str| folder.path().join(name);
+    let dir = tempfile::tempdir()?;
+    let file = |name: &str| dir.path().join(name);
     let groups = groups.concat();
     fs::write(
         file("alerts.yaml"),

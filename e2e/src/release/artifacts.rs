@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Binaries that are published for download.
-const FOR_PEOPLE: [&str; 2] = [NODE, PLUGIN];
+const DOWNLOADS: [&str; 2] = [NODE, PLUGIN];
 /// Lists the pushed images with their digests, for signing.
 const PUSHED: &str = "images.txt";
 const CHECKSUMS: &str = "SHA256SUMS";
@@ -23,7 +23,7 @@ const CHARTS: [&str; 2] = ["taskstore-crds", "taskstore"];
 
 /// How images are built and pushed.
 #[derive(Args, Clone, Copy, Debug, Default)]
-pub struct How {
+pub struct BuildOptions {
     /// Use the quick profile, for tests. The binaries are larger and slower
     #[arg(long)]
     pub quick: bool,
@@ -38,7 +38,7 @@ pub struct Images {
     #[arg(long = "push", value_name = "REGISTRY")]
     registry: String,
     #[command(flatten)]
-    how: How,
+    how: BuildOptions,
 }
 
 #[derive(Args, Debug)]
@@ -57,15 +57,15 @@ pub struct Artifacts {
     pub tag: Option<String>,
     /// Build only for this machine's architecture
     #[arg(long, alias = "only-here")]
-    pub only_here: bool,
+    pub native_only: bool,
     #[command(flatten)]
-    pub how: How,
+    pub how: BuildOptions,
 }
 
 /// Pushes both images for this machine's architecture, and prints the install command.
 pub async fn push(settings: &Images) -> Result<()> {
     let registry = registry(&settings.registry)?;
-    host::bring(&[("buildah", "buildah")]).await?;
+    host::ensure_packages(&[("buildah", "buildah")]).await?;
     let here = [Architecture::here()?];
     let built = programs::compile_for(build(settings.how), &[NODE, OPERATOR], &here).await?;
     for name in [NODE, OPERATOR] {
@@ -73,7 +73,7 @@ pub async fn push(settings: &Images) -> Result<()> {
         let archive = images::archive(&reference, name, &built[0], here[0]).await?;
         publish(&reference, &[archive], settings.how).await?;
     }
-    let file = programs::target_folder().await?.join("install.yaml");
+    let file = programs::target_dir().await?.join("install.yaml");
     fs::write(&file, install_yaml(&registry)?)?;
     println!("kubectl apply -f {}", file.display());
     Ok(())
@@ -89,56 +89,56 @@ pub async fn write(settings: &Artifacts) -> Result<PathBuf> {
             "--tag is {tag}, but the crate version is {VERSION}"
         );
     }
-    let architectures = match settings.only_here {
+    let architectures = match settings.native_only {
         true => vec![Architecture::here()?],
         false => vec![Architecture::here()?, Architecture::other()?],
     };
-    let folder = match &settings.into {
-        Some(folder) => {
-            let is_empty = fs::read_dir(folder).map_or(true, |mut files| files.next().is_none());
+    let dir = match &settings.into {
+        Some(dir) => {
+            let is_empty = fs::read_dir(dir).map_or(true, |mut files| files.next().is_none());
             ensure!(
                 is_empty
                     || ["install.yaml", CHECKSUMS]
                         .iter()
-                        .all(|name| folder.join(name).exists()),
+                        .all(|name| dir.join(name).exists()),
                 "--into {} is neither empty nor an earlier release",
-                folder.display()
+                dir.display()
             );
-            folder.clone()
+            dir.clone()
         }
-        None => programs::target_folder().await?.join("artifacts"),
+        None => programs::target_dir().await?.join("artifacts"),
     };
-    if folder.exists() {
-        fs::remove_dir_all(&folder)?;
+    if dir.exists() {
+        fs::remove_dir_all(&dir)?;
     }
-    fs::create_dir_all(&folder)?;
-    fs::write(folder.join("install.yaml"), install_yaml(&registry)?)?;
+    fs::create_dir_all(&dir)?;
+    fs::write(dir.join("install.yaml"), install_yaml(&registry)?)?;
     tokio::try_join!(
-        programs_and_images(settings, &registry, &architectures, &folder),
-        charts(&registry, &folder),
-        wheel(&folder),
-        parts_list(&folder),
+        programs_and_images(settings, &registry, &architectures, &dir),
+        charts(&registry, &dir),
+        wheel(&dir),
+        sbom(&dir),
     )?;
     let mut sums = program("sh", ["-c", "sha256sum -- *"]);
-    let sums = output(sums.current_dir(&folder)).await?;
-    fs::write(folder.join(CHECKSUMS), sums)?;
-    Ok(folder)
+    let sums = output(sums.current_dir(&dir)).await?;
+    fs::write(dir.join(CHECKSUMS), sums)?;
+    Ok(dir)
 }
 
 async fn programs_and_images(
     settings: &Artifacts,
     registry: &str,
     architectures: &[Architecture],
-    folder: &Path,
+    dir: &Path,
 ) -> Result<()> {
-    host::bring(&[("buildah", "buildah")]).await?;
+    host::ensure_packages(&[("buildah", "buildah")]).await?;
     let names = [NODE, OPERATOR, PLUGIN];
     let built = programs::compile_for(build(settings.how), &names, architectures).await?;
     let made_for = || architectures.iter().zip(&built);
     for (architecture, built) in made_for() {
-        for name in FOR_PEOPLE {
+        for name in DOWNLOADS {
             let file = format!("{name}-{VERSION}-linux-{}", architecture.oci);
-            fs::copy(built.join(name), folder.join(file))?;
+            fs::copy(built.join(name), dir.join(file))?;
         }
     }
     let mut pushed = String::new();
@@ -148,7 +148,7 @@ async fn programs_and_images(
         for (architecture, built) in made_for() {
             let archive = images::archive(&reference, name, built, *architecture).await?;
             let file = format!("{name}-image-{VERSION}-linux-{}.tar", architecture.oci);
-            fs::copy(&archive, folder.join(file))?;
+            fs::copy(&archive, dir.join(file))?;
             archives.push(archive);
         }
         if settings.push {
@@ -157,18 +157,18 @@ async fn programs_and_images(
         }
     }
     if settings.push {
-        fs::write(folder.join(PUSHED), pushed)?;
+        fs::write(dir.join(PUSHED), pushed)?;
     }
     Ok(())
 }
 
-async fn publish(reference: &str, archives: &[PathBuf], how: How) -> Result<String> {
+async fn publish(reference: &str, archives: &[PathBuf], how: BuildOptions) -> Result<String> {
     let push = images::push(reference, archives, how.plain_http);
     step(&format!("Push {reference}"), push).await
 }
 
 /// Packages both charts with these images as their defaults.
-async fn charts(registry: &str, folder: &Path) -> Result<()> {
+async fn charts(registry: &str, dir: &Path) -> Result<()> {
     let helm = binaries::helm().await?;
     let work = tempfile::tempdir()?;
     for chart in CHARTS {
@@ -186,27 +186,27 @@ async fn charts(registry: &str, folder: &Path) -> Result<()> {
             fs::write(&values, text)?;
         }
         let mut package = program(&helm, ["package", "--destination"]);
-        output(package.arg(folder).arg(copy)).await?;
+        output(package.arg(dir).arg(copy)).await?;
     }
     Ok(())
 }
 
-async fn wheel(folder: &Path) -> Result<()> {
-    host::bring(&[("python3-pip", "pip")]).await?;
+async fn wheel(dir: &Path) -> Result<()> {
+    host::ensure_packages(&[("python3-pip", "pip")]).await?;
     let mut wheel = program("pip", ["wheel", "--quiet", "--no-deps", "--wheel-dir"]);
-    wheel.arg(folder).arg(workspace().join(python::PACKAGE));
+    wheel.arg(dir).arg(workspace().join(python::PACKAGE));
     output(&mut wheel).await.map(drop)
 }
 
 /// Writes a CycloneDX SBOM of the binaries.
-async fn parts_list(folder: &Path) -> Result<()> {
+async fn sbom(dir: &Path) -> Result<()> {
     let mut tree = cargo(&["tree", "--locked", "--edges=normal", "--target=all"]);
     tree.args(["--package=taskstore-node", "--package=taskstore-operator"]);
     let text = output(tree.args(["--prefix=none", "--format={p}|{l}"])).await?;
     let mut lines: Vec<&str> = text.lines().filter(|line| line.contains('|')).collect();
     lines.sort_unstable();
     lines.dedup();
-    let mut parts = Vec::new();
+    let mut components = Vec::new();
     for line in lines {
         let (package, license) = line.split_once('|').context("the format has a bar")?;
         let mut words = package.split_whitespace();
@@ -215,7 +215,7 @@ async fn parts_list(folder: &Path) -> Result<()> {
         let version = version.trim_start_matches('v');
         // cargo marks a repeated package with `(*)`.
         let license = license.trim_end_matches(" (*)").replace('/', " OR ");
-        let part = json!({
+        let component = json!({
             "type": "library",
             "bom-ref": format!("{name}@{version}"),
             "name": name,
@@ -223,8 +223,8 @@ async fn parts_list(folder: &Path) -> Result<()> {
             "purl": format!("pkg:cargo/{name}@{version}"),
             "licenses": [{"expression": license}],
         });
-        if !parts.contains(&part) {
-            parts.push(part);
+        if !components.contains(&component) {
+            components.push(component);
         }
     }
     let list = json!({
@@ -232,10 +232,10 @@ async fn parts_list(folder: &Path) -> Result<()> {
         "specVersion": "1.6",
         "version": 1,
         "metadata": {"component": {"type": "application", "name": NODE, "version": VERSION}},
-        "components": parts,
+        "components": components,
     });
-    fs::write(folder.join("sbom.cdx.json"), format!("{list:#}\n"))?;
-    say(&format!("The SBOM lists {} packages", parts.len()));
+    fs::write(dir.join("sbom.cdx.json"), format!("{list:#}\n"))?;
+    say(&format!("The SBOM lists {} packages", components.len()));
     Ok(())
 }
 
@@ -258,7 +258,7 @@ fn registry(given: &str) -> Result<String> {
     Ok(registry)
 }
 
-fn build(how: How) -> Build {
+fn build(how: BuildOptions) -> Build {
     match how.quick {
         true => Build::Quick,
         false => Build::Image,

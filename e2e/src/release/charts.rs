@@ -19,15 +19,15 @@ use serde_norway::{Deserializer, Value, from_value};
 use std::path::{Path, PathBuf};
 
 /// Release names and namespaces: the usual ones, and unusual but valid ones. YAML reads an unquoted `1e3` as a number.
-const PLACES: [(&str, &str); 2] = [("taskstore", "taskstore-system"), ("2.store", "1e3")];
+const RELEASES: [(&str, &str); 2] = [("taskstore", "taskstore-system"), ("2.store", "1e3")];
 
 /// The values with which the operator's chart has alerts, monitors and dashboards.
-const MOST: &str = "taskstore/ci/most-values.yaml";
+const MOST_VALUES: &str = "taskstore/ci/most-values.yaml";
 
 /// Texts that the rendered chart must contain, by file of values.
 const WANTED: &[(&str, &[&str])] = &[
     (
-        MOST,
+        MOST_VALUES,
         &[
             "name: taskstore-operator-members\n  namespace: \"taskstore-system\"",
             "name: taskstore-operator-stores-dashboard\n  namespace: \"grafana\"",
@@ -50,23 +50,23 @@ const WANTED: &[(&str, &[&str])] = &[
 pub async fn check() -> Result<()> {
     let helm = binaries::helm().await?;
     for chart in ["taskstore-crds", "taskstore"] {
-        let folder = workspace().join("charts").join(chart);
-        for values in values(&folder)? {
+        let dir = workspace().join("charts").join(chart);
+        for values in values(&dir)? {
             let given = values
                 .iter()
                 .flat_map(|file| ["--values".into(), file.clone()]);
             let given: Vec<PathBuf> = given.collect();
             let mut lint = program(&helm, ["lint", "--strict"]);
-            output(lint.arg(&folder).args(&given)).await?;
-            for (release, namespace) in PLACES {
+            output(lint.arg(&dir).args(&given)).await?;
+            for (release, namespace) in RELEASES {
                 let mut template = program(&helm, ["template", release, "--namespace", namespace]);
-                let text = output(template.arg(&folder).args(&given)).await?;
+                let text = output(template.arg(&dir).args(&given)).await?;
                 read(&text).with_context(|| {
                     format!("{chart} with {values:?} as {release} in {namespace}")
                 })?;
-                if let Some(file) = values.as_ref().filter(|_| release == PLACES[0].0) {
+                if let Some(file) = values.as_ref().filter(|_| release == RELEASES[0].0) {
                     check_wanted(file, &text)?;
-                    if file.ends_with(MOST) {
+                    if file.ends_with(MOST_VALUES) {
                         alerts::check(&text).await?;
                     }
                 }

@@ -86,8 +86,8 @@ pub async fn archive(
     programs: &Path,
     architecture: Architecture,
 ) -> Result<PathBuf> {
-    let folder = if name == NODE { "node" } else { "operator" };
-    let containerfile = workspace().join(folder).join("Containerfile");
+    let dir = if name == NODE { "node" } else { "operator" };
+    let containerfile = workspace().join(dir).join("Containerfile");
     let program = programs.join(name);
     from_binary(name, reference, &program, &containerfile, architecture).await
 }
@@ -169,7 +169,7 @@ impl Buildah {
 pub async fn again(image: &Image) -> Result<Image> {
     let (reference, source) = (format!("{}-again", image.reference), &image.archive);
     let key = Key::default().text(&reference).file(source)?;
-    let folder = cache::entry("images", "again", &key, async |fresh| {
+    let dir = cache::entry("images", "again", &key, async |fresh| {
         let archive = format!(
             "oci-archive:{}:{reference}",
             fresh.join("image.tar").display()
@@ -181,7 +181,7 @@ pub async fn again(image: &Image) -> Result<Image> {
         buildah.run(&push).await.map(drop)
     })
     .await?;
-    let archive = folder.join("image.tar");
+    let archive = dir.join("image.tar");
     Ok(Image { reference, archive })
 }
 
@@ -297,7 +297,7 @@ pub async fn from_binary(
         .text(architecture.oci)
         .file(binary)?
         .file(containerfile)?;
-    let folder = cache::entry("images", program_name, &key, async |fresh| {
+    let dir = cache::entry("images", program_name, &key, async |fresh| {
         step(
             &format!("Build image {image}"),
             build(
@@ -312,11 +312,11 @@ pub async fn from_binary(
         .await
     })
     .await?;
-    Ok(folder.join("image.tar"))
+    Ok(dir.join("image.tar"))
 }
 
 async fn build(
-    folder: &Path,
+    dir: &Path,
     name: &str,
     image: &str,
     binary: &Path,
@@ -341,7 +341,7 @@ async fn build(
             &context.to_string_lossy(),
         ])
         .await?;
-    let archive = format!("oci-archive:{}:{image}", folder.join("image.tar").display());
+    let archive = format!("oci-archive:{}:{image}", dir.join("image.tar").display());
     buildah.run(&["push", "--quiet", image, &archive]).await?;
     Ok(())
 }

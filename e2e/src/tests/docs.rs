@@ -1,15 +1,15 @@
 //! Runs the manual's examples against a cluster with the operator. Each page gets its own namespace, with a cluster
 //! `demo` unless the page creates one.
 
-use super::Story;
+use super::TestContext;
 use super::support::fixtures::small;
 use crate::cluster::bucket;
-use crate::cluster::store::{READY_LIMIT, Store};
-use crate::docs::{Place, rewritten, script};
+use crate::cluster::store::{READY_TIMEOUT, Store};
+use crate::docs::{Target, rewritten, script};
 use crate::process::{output, program, search_path};
 use crate::programs::{self, NODE, PLUGIN, workspace};
 use crate::{binaries, host};
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result};
 use std::ffi::OsString;
 use std::fs;
 use std::net::TcpListener;
@@ -22,57 +22,57 @@ const PROGRAMS: &[(&str, &str)] = &[("curl", "curl"), ("jq", "jq"), ("openssl", 
 /// The bucket that the page about backups names.
 const BUCKET: &str = "s3://acme-backups/taskstore";
 
-pub async fn readme(story: Story) -> Result<()> {
-    works(&story, "README.md").await
+pub async fn readme(test: TestContext) -> Result<()> {
+    run_page(&test, "README.md").await
 }
 
-pub async fn installing(story: Story) -> Result<()> {
-    works(&story, "docs/installing.md").await
+pub async fn installing(test: TestContext) -> Result<()> {
+    run_page(&test, "docs/installing.md").await
 }
 
-pub async fn operating(story: Story) -> Result<()> {
-    works(&story, "docs/operating.md").await
+pub async fn operating(test: TestContext) -> Result<()> {
+    run_page(&test, "docs/operating.md").await
 }
 
-pub async fn backups(story: Story) -> Result<()> {
+pub async fn backups(test: TestContext) -> Result<()> {
     bucket::make().await?;
-    works(&story, "docs/backups.md").await?;
-    let folder = bucket::folder().join(&story.namespace);
-    fs::remove_dir_all(&folder).with_context(|| format!("remove {}", folder.display()))
+    run_page(&test, "docs/backups.md").await?;
+    let dir = bucket::dir().join(&test.namespace);
+    fs::remove_dir_all(&dir).with_context(|| format!("remove {}", dir.display()))
 }
 
-pub async fn recovery(story: Story) -> Result<()> {
-    works(&story, "docs/recovery.md").await
+pub async fn recovery(test: TestContext) -> Result<()> {
+    run_page(&test, "docs/recovery.md").await
 }
 
-pub async fn access(story: Story) -> Result<()> {
-    works(&story, "docs/access.md").await
+pub async fn access(test: TestContext) -> Result<()> {
+    run_page(&test, "docs/access.md").await
 }
 
-pub async fn python(story: Story) -> Result<()> {
-    works(&story, "docs/python.md").await
+pub async fn python(test: TestContext) -> Result<()> {
+    run_page(&test, "docs/python.md").await
 }
 
-async fn works(story: &Story, page: &str) -> Result<()> {
-    host::bring(PROGRAMS).await?;
+async fn run_page(test: &TestContext, page: &str) -> Result<()> {
+    host::ensure_packages(PROGRAMS).await?;
     let text = fs::read_to_string(workspace().join(page)).with_context(|| page.to_owned())?;
-    let commands = script(&text, Place::Cluster).map_err(|why| anyhow!("{page}, {why}"))?;
+    let commands = script(&text, Target::Cluster).with_context(|| page.to_owned())?;
     let commands = commands.with_context(|| format!("{page} has nothing to run"))?;
     if !makes_store(&commands) {
-        story.apply(&small(STORE, 3)).await?;
-        let store = Store::open(&story.cluster, &story.namespace, STORE).await?;
-        store.ready(3, READY_LIMIT).await?;
+        test.apply(&small(STORE, 3)).await?;
+        let store = Store::open(&test.cluster, &test.namespace, STORE).await?;
+        store.ready(3, READY_TIMEOUT).await?;
     }
-    let folder = tempfile::tempdir()?;
-    let at = folder.path();
+    let dir = tempfile::tempdir()?;
+    let at = dir.path();
     // The pages name files of the checkout.
     std::os::unix::fs::symlink(workspace().join("crds"), at.join("crds"))?;
     let kubeconfig = at.join("kubeconfig");
-    write_kubeconfig(story, &kubeconfig).await?;
+    write_kubeconfig(test, &kubeconfig).await?;
     let port = free_port()?;
-    fs::write(at.join("page.sh"), on_this_machine(story, &commands, port)?)?;
+    fs::write(at.join("page.sh"), on_this_machine(test, &commands, port)?)?;
 
-    let path = path(story).await?;
+    let path = path(test).await?;
     let mut bash = program("timeout", ["--kill-after=5", SECONDS_MAX, "bash", "-x"]);
     bash.arg("page.sh")
         .current_dir(at)
@@ -83,7 +83,7 @@ async fn works(story: &Story, page: &str) -> Result<()> {
         bash.envs(bucket::credentials()?);
     }
     if commands.contains("python3 ") {
-        binaries::python().await?.equip(&mut bash);
+        binaries::python().await?.add_python_path(&mut bash);
     }
     output(&mut bash).await.context(page.to_owned()).map(drop)
 }
@@ -94,7 +94,7 @@ fn makes_store(commands: &str) -> bool {
 }
 
 /// Replaces port 7400, which may be taken on this machine, and the bucket, which is on the local S3 server.
-fn on_this_machine(story: &Story, commands: &str, port: u16) -> Result<String> {
+fn on_this_machine(test: &TestContext, commands: &str, port: u16) -> Result<String> {
     let mut words = vec![
         ("/demo 7400", format!("/demo {port}:7400")),
         ("localhost:7400", format!("localhost:{port}")),
@@ -104,7 +104,7 @@ fn on_this_machine(story: &Story, commands: &str, port: u16) -> Result<String> {
         let (pods, here) = (bucket::endpoint(), bucket::endpoint_here());
         let ca_file = bucket::ca_file();
         words.extend([
-            (BUCKET, bucket::url(&story.namespace)),
+            (BUCKET, bucket::url(&test.namespace)),
             (
                 "region: eu-central-1",
                 format!("endpoint: {pods}\npathStyle: true\ncaBundle: {ca}"),
@@ -122,23 +122,23 @@ fn on_this_machine(story: &Story, commands: &str, port: u16) -> Result<String> {
 }
 
 /// Writes the kubeconfig of the cluster with the test's namespace as the default.
-async fn write_kubeconfig(story: &Story, file: &Path) -> Result<()> {
+async fn write_kubeconfig(test: &TestContext, file: &Path) -> Result<()> {
     let whole = ["config", "view", "--raw", "--flatten"];
-    fs::write(file, story.cluster.kubectl(&whole).await?)?;
+    fs::write(file, test.cluster.kubectl(&whole).await?)?;
     let file = format!("--kubeconfig={}", file.display());
-    let namespace = format!("--namespace={}", story.namespace);
+    let namespace = format!("--namespace={}", test.namespace);
     let set = ["config", "set-context", "--current", &file, &namespace];
-    story.cluster.kubectl(&set).await.map(drop)
+    test.cluster.kubectl(&set).await.map(drop)
 }
 
 /// Returns a PATH on which our own binaries and the kubectl of the cluster come first.
-async fn path(story: &Story) -> Result<OsString> {
-    let kubectl = story.cluster.kubectl_command(&[]);
+async fn path(test: &TestContext) -> Result<OsString> {
+    let kubectl = test.cluster.kubectl_command(&[]);
     let kubectl = PathBuf::from(kubectl.as_std().get_program());
-    let mut folders = vec![programs::compile(&[NODE, PLUGIN]).await?];
-    folders.extend(kubectl.parent().map(Path::to_path_buf));
-    folders.extend(std::env::split_paths(&search_path()));
-    Ok(std::env::join_paths(folders)?)
+    let mut dirs = vec![programs::compile(&[NODE, PLUGIN]).await?];
+    dirs.extend(kubectl.parent().map(Path::to_path_buf));
+    dirs.extend(std::env::split_paths(&search_path()));
+    Ok(std::env::join_paths(dirs)?)
 }
 
 /// Returns a port that is free now.
@@ -151,17 +151,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_page_with_commands_for_a_cluster_has_a_story() {
+    fn every_page_with_cluster_examples_has_a_test() {
         let root = workspace();
         let listed = fs::read_dir(root.join("docs")).expect("there are pages");
         let pages = listed.map(|page| page.expect("listed").path());
         let own = include_str!("docs.rs");
         for page in pages.chain([root.join("README.md")]) {
             let text = fs::read_to_string(&page).expect("a page is readable");
-            let runs = script(&text, Place::Cluster).expect("every block has its word");
+            let runs = script(&text, Target::Cluster).expect("every block has its word");
             let name = page.strip_prefix(root).expect("found below the root");
-            let story = format!("works(&story, \"{}\")", name.display());
-            assert_eq!(runs.is_some(), own.contains(&story), "{}", name.display());
+            let test = format!("run_page(&test, \"{}\")", name.display());
+            assert_eq!(runs.is_some(), own.contains(&test), "{}", name.display());
         }
     }
 }

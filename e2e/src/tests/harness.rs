@@ -1,9 +1,9 @@
 //! Tests of the local cluster itself, on which all other tests depend.
 
-use super::Story;
+use super::TestContext;
 use crate::cluster::bucket;
 use crate::cluster::local::{self, Buckets, layout};
-use crate::cluster::store::{KUBECTL_LIMIT, READY_LIMIT};
+use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT};
 use crate::progress::say;
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::Node;
@@ -38,82 +38,74 @@ spec:
     )
 }
 
-async fn ready(story: &Story, name: &str) -> Result<()> {
-    story
-        .kubectl(&[
-            "wait",
-            "--for=condition=Ready",
-            &format!("pod/{name}"),
-            KUBECTL_LIMIT,
-        ])
-        .await
-        .map(drop)
+async fn ready(test: &TestContext, name: &str) -> Result<()> {
+    test.kubectl(&[
+        "wait",
+        "--for=condition=Ready",
+        &format!("pod/{name}"),
+        KUBECTL_TIMEOUT,
+    ])
+    .await
+    .map(drop)
 }
 
 /// Checks that volumes of both classes are created and mounted. Where the kernel allows it, a sized volume also
 /// grows.
-pub async fn pods_find_each_other(story: Story) -> Result<()> {
+pub async fn volumes(test: TestContext) -> Result<()> {
     let start = Instant::now();
-    story.apply(&pod("folder", "worker-1", "local")).await?;
-    story
-        .apply(&pod("sized", "worker-2", "local-sized"))
-        .await?;
-    ready(&story, "folder").await?;
-    ready(&story, "sized").await?;
-    story
-        .figures
+    test.apply(&pod("folder", "worker-1", "local")).await?;
+    test.apply(&pod("sized", "worker-2", "local-sized")).await?;
+    ready(&test, "folder").await?;
+    ready(&test, "sized").await?;
+    test.measurements
         .add("two_pods_ready_seconds", start.elapsed().as_secs_f64());
     if !local::may_grow_volumes()? {
         say("harness-volumes: skipping expansion, because root lacks CAP_SYS_RESOURCE");
         return Ok(());
     }
-    story
-        .kubectl(&[
-            "patch",
-            "pvc/sized",
-            "--patch",
-            r#"{"spec":{"resources":{"requests":{"storage":"64Mi"}}}}"#,
-        ])
-        .await?;
-    story
-        .kubectl(&[
-            "wait",
-            "--for=jsonpath={.status.capacity.storage}=64Mi",
-            "pvc/sized",
-            KUBECTL_LIMIT,
-        ])
-        .await?;
+    test.kubectl(&[
+        "patch",
+        "pvc/sized",
+        "--patch",
+        r#"{"spec":{"resources":{"requests":{"storage":"64Mi"}}}}"#,
+    ])
+    .await?;
+    test.kubectl(&[
+        "wait",
+        "--for=jsonpath={.status.capacity.storage}=64Mi",
+        "pvc/sized",
+        KUBECTL_TIMEOUT,
+    ])
+    .await?;
     Ok(())
 }
 
 /// Cuts a node's power and starts the node again. Its pod must run again, on the same volume.
-pub async fn node_returns(story: Story) -> Result<()> {
+pub async fn node_restart(test: TestContext) -> Result<()> {
     let node = local::node("worker-2")?;
-    story
-        .apply(&pod("survivor", node.name, "local-sized"))
+    test.apply(&pod("survivor", node.name, "local-sized"))
         .await?;
-    ready(&story, "survivor").await?;
-    let uid = story
+    ready(&test, "survivor").await?;
+    let uid = test
         .kubectl(&["get", "pvc/survivor", "-o", "jsonpath={.spec.volumeName}"])
         .await?;
     local::kill(node).await?;
-    story
-        .cluster
+    test.cluster
         .kubectl(&[
             "wait",
             "--for=condition=Ready=Unknown",
             &format!("node/{}", node.name),
-            KUBECTL_LIMIT,
+            KUBECTL_TIMEOUT,
         ])
         .await?;
     let start = Instant::now();
-    story.start_node(node).await?;
-    ready(&story, "survivor").await?;
-    story.figures.add(
+    test.start_node(node).await?;
+    ready(&test, "survivor").await?;
+    test.measurements.add(
         "node_return_to_pod_ready_seconds",
         start.elapsed().as_secs_f64(),
     );
-    let restarts = story
+    let restarts = test
         .kubectl(&[
             "get",
             "pod/survivor",
@@ -125,7 +117,7 @@ pub async fn node_returns(story: Story) -> Result<()> {
         restarts.trim() != "0",
         "the pod was never restarted: its node did not go down"
     );
-    let now = story
+    let now = test
         .kubectl(&["get", "pvc/survivor", "-o", "jsonpath={.spec.volumeName}"])
         .await?;
     ensure!(uid == now, "the volume changed from {uid} to {now}");
@@ -133,46 +125,44 @@ pub async fn node_returns(story: Story) -> Result<()> {
 }
 
 /// A partitioned node must become unreachable, and Ready again once the partition heals.
-pub async fn node_is_cut_off(story: Story) -> Result<()> {
+pub async fn partition(test: TestContext) -> Result<()> {
     let node = local::node("worker-3")?;
     let name = format!("node/{}", node.name);
     local::cut(&[node]).await?;
-    story
-        .cluster
+    test.cluster
         .kubectl(&[
             "wait",
             "--for=condition=Ready=Unknown",
             &name,
-            KUBECTL_LIMIT,
+            KUBECTL_TIMEOUT,
         ])
         .await?;
-    local::mend(node).await?;
-    story
-        .cluster
-        .kubectl(&["wait", "--for=condition=Ready", &name, KUBECTL_LIMIT])
+    local::heal(node).await?;
+    test.cluster
+        .kubectl(&["wait", "--for=condition=Ready", &name, KUBECTL_TIMEOUT])
         .await?;
     Ok(())
 }
 
 /// Checks that a second `up` finds the cluster and changes nothing, and that the nodes offer no more than the
 /// machine has.
-pub async fn up_twice(story: Story) -> Result<()> {
+pub async fn up_twice(test: TestContext) -> Result<()> {
     let uid = [
         "get",
         "namespace/kube-system",
         "-o",
         "jsonpath={.metadata.uid}",
     ];
-    let before = story.cluster.kubectl(&uid).await?;
+    let before = test.cluster.kubectl(&uid).await?;
     ensure!(
-        local::up().await? == local::Found::Running,
+        local::up().await? == local::Startup::Running,
         "the running cluster was not found"
     );
     ensure!(
-        before == story.cluster.kubectl(&uid).await?,
+        before == test.cluster.kubectl(&uid).await?,
         "this is another cluster than before"
     );
-    let nodes: Api<Node> = Api::all(story.cluster.client().await?);
+    let nodes: Api<Node> = Api::all(test.cluster.client().await?);
     let mut promised_milli = 0;
     for node in nodes.list(&ListParams::default()).await?.items {
         let status = node.status.context("a node has a status")?;
@@ -216,16 +206,15 @@ const MOMENTS: [Moment; 4] = [
         layout::containerd_socket(layout::WORKERS[0].name).exists()
     }),
 ];
-const LOOK_EVERY: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Checks that `down` keeps a bucket when it is told to. Then kills `up` at several moments: `down` must leave
 /// nothing each time, and a last `up` must work.
-pub async fn killed_up_leaves_nothing(story: Story) -> Result<()> {
+pub async fn interrupted_up(test: TestContext) -> Result<()> {
     bucket::make().await?;
-    local::down(Buckets::Stay).await?;
+    local::down(Buckets::Keep).await?;
     ensure!(
-        local::leftovers()? == [format!("directory {}", layout::BUCKETS)]
-            && bucket::folder().exists(),
+        local::leftovers()? == [format!("directory {}", layout::BUCKETS)] && bucket::dir().exists(),
         "besides a bucket, which was to be kept, these are left: {:?}",
         local::leftovers()?
     );
@@ -241,15 +230,15 @@ pub async fn killed_up_leaves_nothing(story: Story) -> Result<()> {
             .context("start the harness itself")?;
         let start = Instant::now();
         while !moment() {
-            ensure!(start.elapsed() < READY_LIMIT, "`up` never gets to {name}");
-            tokio::time::sleep(LOOK_EVERY).await;
+            ensure!(start.elapsed() < READY_TIMEOUT, "`up` never gets to {name}");
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         child.kill().await?;
         ensure!(
             !local::leftovers()?.is_empty(),
             "a kill at {name} leaves nothing to remove"
         );
-        local::down(Buckets::Go)
+        local::down(Buckets::Delete)
             .await
             .with_context(|| format!("after a kill at {name}"))?;
         let left = local::leftovers()?;
@@ -260,11 +249,10 @@ pub async fn killed_up_leaves_nothing(story: Story) -> Result<()> {
     }
     let start = Instant::now();
     ensure!(
-        local::up().await? == local::Found::Made,
+        local::up().await? == local::Startup::Created,
         "a cluster was there after down"
     );
-    story
-        .figures
+    test.measurements
         .add("cluster_up_seconds", start.elapsed().as_secs_f64());
     Ok(())
 }

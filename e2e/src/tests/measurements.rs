@@ -6,9 +6,9 @@ use std::sync::Mutex;
 
 /// A measurement's name ends with its unit: `ready_seconds`, `write_gap_ms`.
 #[derive(Default, Debug)]
-pub struct Figures(Mutex<BTreeMap<String, Vec<f64>>>);
+pub struct Measurements(Mutex<BTreeMap<String, Vec<f64>>>);
 
-impl Figures {
+impl Measurements {
     pub fn add(&self, name: &str, value: f64) {
         let mut all = self
             .0
@@ -47,15 +47,15 @@ impl Figures {
 
 #[cfg(test)]
 mod tests {
-    use super::Figures;
+    use super::Measurements;
 
     #[test]
-    fn the_table_shows_the_middle_and_the_worst_of_all_runs() {
-        let figures = Figures::default();
+    fn table_shows_median_and_worst() {
+        let measurements = Measurements::default();
         [3.0, 1.0, 2.0]
             .into_iter()
-            .for_each(|value| figures.add("ready_seconds", value));
-        let table = figures.table();
+            .for_each(|value| measurements.add("ready_seconds", value));
+        let table = measurements.table();
         let line = table
             .lines()
             .nth(1)

@@ -19,14 +19,14 @@ mod sample;
 mod security;
 mod support;
 
-use crate::cluster::local::{self, Found};
-use crate::cluster::store::KUBECTL_LIMIT;
+use crate::cluster::local::{self, Startup};
+use crate::cluster::store::KUBECTL_TIMEOUT;
 use crate::cluster::{Cluster, Kind};
 use futures::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use measurements::Figures;
+pub use measurements::Measurements;
 pub use registry::all;
 pub use runner::{Report, Selection, main, run};
 
@@ -49,7 +49,7 @@ pub enum Needs {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum About {
+pub enum Subject {
     /// The local cluster itself.
     Harness,
     /// The product. Both charts are installed first.
@@ -57,34 +57,34 @@ pub enum About {
 }
 
 #[derive(Clone, Copy)]
-pub struct Entry {
+pub struct TestCase {
     pub name: &'static str,
     pub needs: Needs,
-    pub about: About,
-    pub run: fn(Story) -> BoxFuture<'static, anyhow::Result<()>>,
+    pub subject: Subject,
+    pub run: fn(TestContext) -> BoxFuture<'static, anyhow::Result<()>>,
 }
 
-impl Entry {
+impl TestCase {
     fn candidate(&self) -> sample::Candidate {
         sample::Candidate {
             name: self.name,
-            is_alone: self.needs.is_alone(),
+            is_exclusive: self.needs.is_exclusive(),
         }
     }
 }
 
 /// The context that a test runs in.
 #[derive(Clone)]
-pub struct Story {
+pub struct TestContext {
     pub cluster: Cluster,
     /// The namespace that is created for this test and removed after it.
     pub namespace: String,
-    pub figures: Arc<Figures>,
+    pub measurements: Arc<Measurements>,
     /// How long to observe an idle cluster.
-    pub at_rest: Duration,
+    pub idle_time: Duration,
 }
 
-impl Story {
+impl TestContext {
     /// kubectl in the test's namespace.
     pub async fn kubectl(&self, arguments: &[&str]) -> anyhow::Result<String> {
         let mut all = vec!["--namespace", &self.namespace];
@@ -96,7 +96,7 @@ impl Story {
     pub async fn start_node(&self, node: &local::Node) -> anyhow::Result<()> {
         local::start(node).await?;
         let name = format!("node/{}", node.name);
-        let ready = ["wait", "--for=condition=Ready", &name, KUBECTL_LIMIT];
+        let ready = ["wait", "--for=condition=Ready", &name, KUBECTL_TIMEOUT];
         self.cluster.kubectl(&ready).await.map(drop)
     }
 
@@ -110,13 +110,13 @@ impl Story {
 
 /// Whether a test was selected by name, or as part of a full run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Asked {
+enum Selected {
     ByName,
     WithAll,
 }
 
 impl Needs {
-    fn is_alone(self) -> bool {
+    fn is_exclusive(self) -> bool {
         !matches!(self, Self::AnyCluster | Self::LocalCluster)
     }
 
@@ -129,13 +129,13 @@ impl Needs {
         matches!(self, Self::QuietCluster | Self::WholeMachine)
     }
 
-    fn met_by(self, kind: Kind, asked: Asked) -> bool {
+    fn met_by(self, kind: Kind, asked: Selected) -> bool {
         match (self, kind) {
             (Self::AnyCluster | Self::AnyNodes, _)
             | (Self::LocalCluster | Self::LocalNodes | Self::QuietCluster, Kind::Local(_)) => true,
-            (_, Kind::Given) => false,
+            (_, Kind::External) => false,
             (Self::WholeMachine, Kind::Local(found)) => {
-                found == Found::Made || asked == Asked::ByName
+                found == Startup::Created || asked == Selected::ByName
             }
         }
     }

@@ -1,9 +1,9 @@
 //! Runs e2e tests sequentially or concurrently, each in its own namespace.
 
-use super::{About, Asked, Entry, Figures, Needs, Story, all, sample};
+use super::{Measurements, Needs, Selected, Subject, TestCase, TestContext, all, sample};
 use crate::binaries;
 use crate::cluster::install;
-use crate::cluster::store::KUBECTL_LIMIT;
+use crate::cluster::store::KUBECTL_TIMEOUT;
 use crate::cluster::{Cluster, Kind};
 use crate::programs::{self, NEXT_NODE, NODE, OPERATOR, PLUGIN};
 use crate::progress::say;
@@ -16,11 +16,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-const STORY_LIMIT: Duration = Duration::from_secs(600);
+const TEST_TIMEOUT: Duration = Duration::from_secs(600);
 /// A full run stops after this many failures, because the rest would probably fail too.
 const FAILED_MAX: usize = 3;
 /// A full run starts no more tests after this long.
-const RUN_LIMIT: Duration = Duration::from_mins(65);
+const RUN_TIMEOUT: Duration = Duration::from_mins(65);
 
 /// Which tests to run, and where.
 #[derive(Args, Debug, Clone)]
@@ -30,7 +30,7 @@ pub struct Selection {
     /// Run what `cargo verify` runs: the ten core tests and a rotating sample of the others. The seed chooses among
     /// tests that never ran on this machine
     #[arg(long, alias = "slice", value_name = "SEED", conflicts_with = "names")]
-    pub slice: Option<String>,
+    pub sample: Option<String>,
     /// Number of times to run each test
     #[arg(long, default_value_t = 1)]
     pub repeat: u32,
@@ -59,7 +59,7 @@ pub struct Report {
     pub passed: usize,
     /// The failed tests, each with its reason.
     pub failed: Vec<String>,
-    pub figures: Arc<Figures>,
+    pub measurements: Arc<Measurements>,
 }
 
 pub async fn main(selection: &Selection) -> Result<ExitCode> {
@@ -69,7 +69,7 @@ pub async fn main(selection: &Selection) -> Result<ExitCode> {
     }
     let cluster = Cluster::open(selection.kubeconfig.as_deref()).await?;
     let report = run(&cluster, selection).await?;
-    print!("{}", report.figures.table());
+    print!("{}", report.measurements.table());
     println!("{} passed, {} failed", report.passed, report.failed.len());
     Ok(if report.failed.is_empty() {
         ExitCode::SUCCESS
@@ -80,33 +80,37 @@ pub async fn main(selection: &Selection) -> Result<ExitCode> {
 
 /// Runs the selected tests. A failed test is in the report; an error means that the runner itself failed.
 pub async fn run(cluster: &Cluster, selection: &Selection) -> Result<Report> {
-    let chosen = chosen(cluster, selection)?;
-    if chosen.iter().any(|entry| entry.about == About::Product) {
+    let selected = selected(cluster, selection)?;
+    if selected
+        .iter()
+        .any(|entry| entry.subject == Subject::Product)
+    {
         // Build first, so that it does not count against any test's timeout.
         programs::compile(&[NODE, NEXT_NODE, OPERATOR, PLUGIN]).await?;
         if !selection.installed {
             install::with_helm(cluster).await?;
         }
     }
-    if chosen.iter().any(|entry| entry.needs.may_use_bucket()) {
+    if selected.iter().any(|entry| entry.needs.may_use_bucket()) {
         binaries::versitygw().await?;
     }
     let mut report = Report::default();
     let start = Instant::now();
-    let whole = selection.names.is_empty() && selection.repeat == 1;
+    let is_full_run = selection.names.is_empty() && selection.repeat == 1;
     let run = Run {
         cluster,
         selection,
-        figures: report.figures.clone(),
-        leaving: Mutex::default(),
-        is_in_doubt: AtomicBool::new(false),
+        measurements: report.measurements.clone(),
+        deleting: Mutex::default(),
+        needs_repair: AtomicBool::new(false),
     };
-    let (alone, shared): (Vec<Entry>, Vec<Entry>) =
-        chosen.into_iter().partition(|entry| entry.needs.is_alone());
+    let (alone, shared): (Vec<TestCase>, Vec<TestCase>) = selected
+        .into_iter()
+        .partition(|entry| entry.needs.is_exclusive());
     for (entries, jobs) in [(shared, selection.jobs.max(1)), (alone, 1)] {
         let mut work = Vec::new();
         for entry in (0..selection.repeat).flat_map(|_| entries.iter().copied()) {
-            work.push(run.one(entry).boxed());
+            work.push(run.run_one(entry).boxed());
         }
         let mut left = work.len();
         let mut ends = futures::stream::iter(work).buffer_unordered(jobs);
@@ -119,8 +123,8 @@ pub async fn run(cluster: &Cluster, selection: &Selection) -> Result<Report> {
                     report.failed.push(format!("{name}: {error:#}"));
                 }
             }
-            let enough = report.failed.len() >= FAILED_MAX || start.elapsed() > RUN_LIMIT;
-            if whole && enough && left > 0 {
+            let enough = report.failed.len() >= FAILED_MAX || start.elapsed() > RUN_TIMEOUT;
+            if is_full_run && enough && left > 0 {
                 report
                     .failed
                     .push(format!("{left} more, which were not run"));
@@ -128,28 +132,28 @@ pub async fn run(cluster: &Cluster, selection: &Selection) -> Result<Report> {
             }
         }
     }
-    if let Err(error) = run.all_gone().await {
+    if let Err(error) = run.await_cleanup().await {
         report.failed.push(format!("{error:#}"));
     }
     Ok(report)
 }
 
 /// Returns the selected tests that this cluster allows.
-fn chosen(cluster: &Cluster, selection: &Selection) -> Result<Vec<Entry>> {
+fn selected(cluster: &Cluster, selection: &Selection) -> Result<Vec<TestCase>> {
     let asked = match selection.names.is_empty() {
-        true => Asked::WithAll,
-        false => Asked::ByName,
+        true => Selected::WithAll,
+        false => Selected::ByName,
     };
     let mut entries = all();
-    entries.retain(|entry| asked == Asked::WithAll || is_named(selection, entry.name));
+    entries.retain(|entry| asked == Selected::WithAll || is_named(selection, entry.name));
     if entries.is_empty() {
         let names = selection.names.join(" or ");
         bail!("no test matches {names}; see --list");
     }
     entries.retain(|entry| usable(*entry, cluster, asked));
-    if let Some(seed) = &selection.slice {
-        let candidates: Vec<_> = entries.iter().map(Entry::candidate).collect();
-        let names = sample::choose(&candidates, &sample::played()?, seed);
+    if let Some(seed) = &selection.sample {
+        let candidates: Vec<_> = entries.iter().map(TestCase::candidate).collect();
+        let names = sample::choose(&candidates, &sample::history()?, seed);
         entries.retain(|entry| names.contains(&entry.name));
     }
     Ok(entries)
@@ -157,19 +161,19 @@ fn chosen(cluster: &Cluster, selection: &Selection) -> Result<Vec<Entry>> {
 
 /// An exact name selects only that test, even if other names contain it.
 fn is_named(selection: &Selection, name: &str) -> bool {
-    let is_whole = |part: &String| all().iter().any(|entry| entry.name == part);
+    let is_exact = |part: &String| all().iter().any(|entry| entry.name == part);
     let mut parts = selection.names.iter();
-    parts.any(|part| name == part || !is_whole(part) && name.contains(part.as_str()))
+    parts.any(|part| name == part || !is_exact(part) && name.contains(part.as_str()))
 }
 
-fn usable(entry: Entry, cluster: &Cluster, asked: Asked) -> bool {
+fn usable(entry: TestCase, cluster: &Cluster, asked: Selected) -> bool {
     let usable = entry.needs.met_by(cluster.kind, asked);
     if !usable {
         say(&format!(
             "{}: skipped, {}",
             entry.name,
             match cluster.kind {
-                Kind::Given => "it needs the local cluster",
+                Kind::External => "it needs the local cluster",
                 Kind::Local(_) => "it would destroy a cluster that this run did not create",
             }
         ));
@@ -181,37 +185,37 @@ fn usable(entry: Entry, cluster: &Cluster, asked: Asked) -> bool {
 struct Run<'a> {
     cluster: &'a Cluster,
     selection: &'a Selection,
-    figures: Arc<Figures>,
+    measurements: Arc<Measurements>,
     /// Namespaces of earlier tests, which are deleted while the next test begins.
-    leaving: Mutex<Vec<String>>,
+    deleting: Mutex<Vec<String>>,
     /// Whether an earlier test may have left a node off, or the whole cluster down.
-    is_in_doubt: AtomicBool,
+    needs_repair: AtomicBool,
 }
 
 impl Run<'_> {
-    async fn one(&self, entry: Entry) -> (&'static str, Result<()>) {
+    async fn run_one(&self, entry: TestCase) -> (&'static str, Result<()>) {
         let start = Instant::now();
-        let noted = sample::note(entry.name);
-        let outcome = noted.and(self.tell(entry).await);
+        let recorded = sample::record_run(entry.name);
+        let outcome = recorded.and(self.run_in_namespace(entry).await);
         if outcome.is_err() || entry.needs == Needs::WholeMachine {
-            self.is_in_doubt.store(true, Ordering::Relaxed);
+            self.needs_repair.store(true, Ordering::Relaxed);
         }
-        let word = if outcome.is_ok() { "ok" } else { "FAILED" };
+        let verdict = if outcome.is_ok() { "ok" } else { "FAILED" };
         say(&format!(
-            "test {:<46} {:>6.1} s  {word}",
+            "test {:<46} {:>6.1} s  {verdict}",
             entry.name,
             start.elapsed().as_secs_f64()
         ));
         (entry.name, outcome)
     }
 
-    async fn tell(&self, entry: Entry) -> Result<()> {
+    async fn run_in_namespace(&self, entry: TestCase) -> Result<()> {
         let cluster = self.cluster;
-        if cluster.kind != Kind::Given && self.is_in_doubt.swap(false, Ordering::Relaxed) {
+        if cluster.kind != Kind::External && self.needs_repair.swap(false, Ordering::Relaxed) {
             crate::cluster::local::up().await?;
         }
         if entry.needs.is_quiet() {
-            self.all_gone().await?;
+            self.await_cleanup().await?;
         }
         let namespace = format!("e2e-{:08x}", fastrand::u32(..));
         let manifest = format!(
@@ -221,19 +225,19 @@ impl Run<'_> {
         cluster
             .kubectl_feed(&["create", "-f", "-"], &manifest)
             .await?;
-        let story = Story {
+        let test = TestContext {
             cluster: cluster.clone(),
             namespace: namespace.clone(),
-            figures: self.figures.clone(),
-            at_rest: Duration::from_mins(self.selection.minutes),
+            measurements: self.measurements.clone(),
+            idle_time: Duration::from_mins(self.selection.minutes),
         };
-        let limit = STORY_LIMIT + story.at_rest;
-        let outcome = match tokio::time::timeout(limit, (entry.run)(story)).await {
+        let limit = TEST_TIMEOUT + test.idle_time;
+        let outcome = match tokio::time::timeout(limit, (entry.run)(test)).await {
             Ok(outcome) => outcome,
             Err(_) => Err(anyhow::anyhow!("timed out after {} s", limit.as_secs())),
         };
         if outcome.is_err() {
-            show(cluster, &namespace).await;
+            print_diagnostics(cluster, &namespace).await;
         }
         let kept = self.selection.keep && outcome.is_err();
         if !kept && entry.needs != Needs::WholeMachine {
@@ -252,27 +256,27 @@ impl Run<'_> {
         let pods = ["--namespace", &namespace, "delete", "pods", "--all"];
         let now = [&pods[..], &["--grace-period=1", "--wait=false"]].concat();
         cluster.kubectl(&now).await?;
-        self.leaving.lock().expect("nobody panics").push(namespace);
+        self.deleting.lock().expect("nobody panics").push(namespace);
         Ok(())
     }
 
     /// Waits until those namespaces are gone. An object that blocks deletion fails the run.
-    async fn all_gone(&self) -> Result<()> {
-        let leaving = self.leaving.lock().expect("nobody panics").clone();
-        if leaving.is_empty() {
+    async fn await_cleanup(&self) -> Result<()> {
+        let deleting = self.deleting.lock().expect("nobody panics").clone();
+        if deleting.is_empty() {
             return Ok(());
         }
-        let mut delete = vec!["delete", "namespace", "--ignore-not-found", KUBECTL_LIMIT];
-        delete.extend(leaving.iter().map(String::as_str));
+        let mut delete = vec!["delete", "namespace", "--ignore-not-found", KUBECTL_TIMEOUT];
+        delete.extend(deleting.iter().map(String::as_str));
         let gone = self.cluster.kubectl(&delete).await;
         gone.context("remove the tests' namespaces")?;
-        self.leaving.lock().expect("nobody panics").clear();
+        self.deleting.lock().expect("nobody panics").clear();
         Ok(())
     }
 }
 
 /// Prints diagnostics after a failed test, on a best-effort basis.
-async fn show(cluster: &Cluster, namespace: &str) {
+async fn print_diagnostics(cluster: &Cluster, namespace: &str) {
     for what in [
         &[
             "get",

@@ -6,68 +6,69 @@ use std::fs;
 use std::path::PathBuf;
 
 /// Tests of the product's main guarantees, which always run.
-const PROMISES: [&str; 10] = [
+const CORE_TESTS: [&str; 10] = [
     "create",
-    "all-sizes",
+    "scale-all-sizes",
     "leader-killed",
     "node-lost-member-replaced",
-    "rolling-change",
+    "rolling-update",
     "namespace-lost-and-restored",
-    "majority-lost-and-recovered",
-    "certificate-of-the-user",
+    "quorum-loss-recovery",
+    "custom-certificate",
     "sidecar-app-crashes-and-changes",
     "delete-and-create",
 ];
 /// Sample sizes for tests that share the cluster, and for those that need it exclusively.
 const SHARED: usize = 5;
-const ALONE: usize = 3;
+const EXCLUSIVE: usize = 3;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Candidate {
     pub name: &'static str,
-    pub is_alone: bool,
+    pub is_exclusive: bool,
 }
 
 /// Returns the core tests and a sample. Tests that never ran on this machine come first, in seeded order, then the
 /// least recently run.
-pub fn choose(candidates: &[Candidate], played: &[String], seed: &str) -> Vec<&'static str> {
+pub fn choose(candidates: &[Candidate], history: &[String], seed: &str) -> Vec<&'static str> {
     let turn = |name: &str| {
-        let last = played.iter().position(|one| one == name);
-        let chance = blake3::hash(format!("{seed} {name}").as_bytes());
-        (last.map_or(0, |place| place + 1), *chance.as_bytes())
+        let last = history.iter().position(|one| one == name);
+        let hash = blake3::hash(format!("{seed} {name}").as_bytes());
+        (last.map_or(0, |index| index + 1), *hash.as_bytes())
     };
     let mut others = candidates.to_vec();
-    others.retain(|one| !PROMISES.contains(&one.name));
+    others.retain(|one| !CORE_TESTS.contains(&one.name));
     others.sort_by_key(|one| turn(one.name));
-    let some = |is_alone: bool, count: usize| {
-        let those = others.iter().filter(move |one| one.is_alone == is_alone);
+    let some = |is_exclusive: bool, count: usize| {
+        let those = others
+            .iter()
+            .filter(move |one| one.is_exclusive == is_exclusive);
         those.take(count).map(|one| one.name)
     };
-    let promises = candidates.iter().map(|one| one.name);
-    let promises = promises.filter(|name| PROMISES.contains(name));
-    promises
-        .chain(some(false, SHARED))
-        .chain(some(true, ALONE))
+    let core = candidates.iter().map(|one| one.name);
+    let core = core.filter(|name| CORE_TESTS.contains(name));
+    core.chain(some(false, SHARED))
+        .chain(some(true, EXCLUSIVE))
         .collect()
 }
 
 /// Returns the tests that ran on this machine, least recent first.
-pub fn played() -> Result<Vec<String>> {
-    let text = fs::read_to_string(list()?).unwrap_or_default();
+pub fn history() -> Result<Vec<String>> {
+    let text = fs::read_to_string(history_file()?).unwrap_or_default();
     Ok(text.lines().map(str::to_owned).collect())
 }
 
-pub fn note(name: &str) -> Result<()> {
-    let mut played = played()?;
-    played.retain(|one| one != name);
-    played.push(name.to_owned());
-    let list = list()?;
-    let folder = list.parent().context("the list is in a folder")?;
-    fs::create_dir_all(folder)?;
-    fs::write(&list, played.join("\n") + "\n").context("record the test run")
+pub fn record_run(name: &str) -> Result<()> {
+    let mut history = history()?;
+    history.retain(|one| one != name);
+    history.push(name.to_owned());
+    let history_file = history_file()?;
+    let dir = history_file.parent().context("the file has a parent")?;
+    fs::create_dir_all(dir)?;
+    fs::write(&history_file, history.join("\n") + "\n").context("record the test run")
 }
 
-fn list() -> Result<PathBuf> {
+fn history_file() -> Result<PathBuf> {
     Ok(cache::root()?.join("stories-played"))
 }
 
@@ -81,29 +82,29 @@ mod tests {
     }
 
     #[test]
-    fn every_promise_is_played_each_time() {
+    fn core_tests_always_run() {
         let chosen = choose(&candidates(), &[], "any");
-        assert!(PROMISES.iter().all(|name| chosen.contains(name)));
-        assert_eq!(chosen.len(), PROMISES.len() + SHARED + ALONE);
+        assert!(CORE_TESTS.iter().all(|name| chosen.contains(name)));
+        assert_eq!(chosen.len(), CORE_TESTS.len() + SHARED + EXCLUSIVE);
     }
 
     #[test]
-    fn every_other_story_has_its_turn() {
+    fn every_test_is_eventually_sampled() {
         let all = candidates();
-        let mut played = Vec::new();
-        let alone = all.iter().filter(|one| one.is_alone).count();
-        let runs = alone.max(all.len() - alone).div_ceil(SHARED.min(ALONE));
+        let mut history = Vec::new();
+        let alone = all.iter().filter(|one| one.is_exclusive).count();
+        let runs = alone.max(all.len() - alone).div_ceil(SHARED.min(EXCLUSIVE));
         for run in 0..runs {
-            for name in choose(&all, &played, &run.to_string()) {
-                played.retain(|one| one != name);
-                played.push(name.to_owned());
+            for name in choose(&all, &history, &run.to_string()) {
+                history.retain(|one| one != name);
+                history.push(name.to_owned());
             }
         }
-        assert_eq!(played.len(), all.len());
+        assert_eq!(history.len(), all.len());
     }
 
     #[test]
-    fn without_a_list_the_seed_decides() {
+    fn without_history_the_seed_decides() {
         let all = candidates();
         assert_eq!(choose(&all, &[], "a"), choose(&all, &[], "a"));
         assert_ne!(choose(&all, &[], "a"), choose(&all, &[], "b"));

@@ -58,7 +58,7 @@ mod tests {
     use super::from_text;
 
     #[test]
-    fn a_number_is_itself_and_a_text_always_gives_the_same_number() {
+    fn seeds_parse_or_hash_deterministically() {
         assert_eq!(from_text("42"), 42);
         assert_eq!(from_text("a"), 0xaf63_dc4c_8601_ec8c);
         assert_ne!(from_text("8178984a"), from_text("8178984b"));

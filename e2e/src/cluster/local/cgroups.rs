@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 const ROOT: &str = "/sys/fs/cgroup";
-const DYING_LIMIT: Duration = Duration::from_secs(20);
+const KILL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Returns the cgroup path for the kubelet, which is the same in every hierarchy.
 pub fn path(name: &str) -> String {
@@ -21,14 +21,13 @@ pub fn path(name: &str) -> String {
 pub fn create(name: &str, daemons: &[&str]) -> Result<PathBuf> {
     for hierarchy in hierarchies()? {
         let ours = hierarchy.join(NAME);
-        for folder in [&ours, &ours.join(name)] {
-            fs::create_dir_all(folder)
-                .with_context(|| format!("make cgroup {}", folder.display()))?;
-            inherit_cpuset(folder)?;
+        for dir in [&ours, &ours.join(name)] {
+            fs::create_dir_all(dir).with_context(|| format!("make cgroup {}", dir.display()))?;
+            inherit_cpuset(dir)?;
         }
         if hierarchy.join("cgroup.controllers").exists() && hierarchy == Path::new(ROOT) {
-            for folder in [&hierarchy, &ours, &ours.join(name)] {
-                delegate(folder)?;
+            for dir in [&hierarchy, &ours, &ours.join(name)] {
+                delegate(dir)?;
             }
         }
     }
@@ -44,8 +43,8 @@ pub fn create(name: &str, daemons: &[&str]) -> Result<PathBuf> {
 pub fn processes(name: Option<&str>) -> Result<Vec<i32>> {
     let mut found = Vec::new();
     for hierarchy in hierarchies()? {
-        let folder = name.map_or(hierarchy.join(NAME), |name| hierarchy.join(NAME).join(name));
-        found.extend(members(below(&folder)?));
+        let dir = name.map_or(hierarchy.join(NAME), |name| hierarchy.join(NAME).join(name));
+        found.extend(members(below(&dir)?));
     }
     found.sort_unstable();
     found.dedup();
@@ -55,26 +54,26 @@ pub fn processes(name: Option<&str>) -> Result<Vec<i32>> {
 /// Returns the processes of one pod. The kubelet names the pod's directory after its UID.
 pub fn pod_processes(uid: &str) -> Result<Vec<i32>> {
     let pod = format!("pod{uid}");
-    let mut folders = below(&tracking()?.join(NAME))?;
-    folders.retain(|folder| folder.iter().any(|part| part == pod.as_str()));
-    Ok(members(folders))
+    let mut dirs = below(&tracking()?.join(NAME))?;
+    dirs.retain(|dir| dir.iter().any(|part| part == pod.as_str()));
+    Ok(members(dirs))
 }
 
 /// Returns the processes of one container. containerd names the directory after the container's id, below that of
 /// the pod.
 fn container_processes(uid: &str, id: &str) -> Result<Vec<i32>> {
     let pod = format!("pod{uid}");
-    let mut folders = below(&tracking()?.join(NAME))?;
-    folders.retain(|folder| {
-        let is_part = |name: &str| folder.iter().any(|part| part == name);
+    let mut dirs = below(&tracking()?.join(NAME))?;
+    dirs.retain(|dir| {
+        let is_part = |name: &str| dir.iter().any(|part| part == name);
         is_part(&pod) && is_part(id)
     });
-    Ok(members(folders))
+    Ok(members(dirs))
 }
 
-fn members(folders: Vec<PathBuf>) -> Vec<i32> {
-    let read = |folder: PathBuf| fs::read_to_string(folder.join("cgroup.procs"));
-    let texts: Vec<String> = folders.into_iter().flat_map(read).collect();
+fn members(dirs: Vec<PathBuf>) -> Vec<i32> {
+    let read = |dir: PathBuf| fs::read_to_string(dir.join("cgroup.procs"));
+    let texts: Vec<String> = dirs.into_iter().flat_map(read).collect();
     let lines = texts.iter().flat_map(|text| text.lines());
     lines
         .filter_map(|line| line.parse().ok())
@@ -112,7 +111,7 @@ async fn end(list: impl Fn() -> Result<Vec<i32>>) -> Result<()> {
             return Ok(());
         }
         signal(&alive, Signal::KILL);
-        if start.elapsed() > DYING_LIMIT {
+        if start.elapsed() > KILL_TIMEOUT {
             bail!("processes {alive:?} survived SIGKILL");
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
@@ -129,12 +128,11 @@ pub fn signal(processes: &[i32], signal: Signal) {
 /// Removes a node's directories, which must hold no process. Without a name it removes those of the whole cluster.
 pub fn remove(name: Option<&str>) -> Result<()> {
     for hierarchy in hierarchies()? {
-        let folder = name.map_or(hierarchy.join(NAME), |name| hierarchy.join(NAME).join(name));
-        for folder in below(&folder)?.into_iter().rev() {
-            match fs::remove_dir(&folder) {
+        let dir = name.map_or(hierarchy.join(NAME), |name| hierarchy.join(NAME).join(name));
+        for dir in below(&dir)?.into_iter().rev() {
+            match fs::remove_dir(&dir) {
                 Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                    return Err(error)
-                        .with_context(|| format!("remove cgroup {}", folder.display()));
+                    return Err(error).with_context(|| format!("remove cgroup {}", dir.display()));
                 }
                 _ => {}
             }
@@ -148,7 +146,7 @@ pub fn leftovers() -> Result<Vec<PathBuf>> {
     Ok(hierarchies()?
         .into_iter()
         .map(|hierarchy| hierarchy.join(NAME))
-        .filter(|folder| folder.exists())
+        .filter(|dir| dir.exists())
         .collect())
 }
 
@@ -183,11 +181,11 @@ fn tracking() -> Result<PathBuf> {
 }
 
 /// Returns a directory and all directories below it, parents first.
-fn below(folder: &Path) -> Result<Vec<PathBuf>> {
+fn below(dir: &Path) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
-    let mut next = vec![folder.to_owned()];
-    while let Some(folder) = next.pop() {
-        let Ok(entries) = fs::read_dir(&folder) else {
+    let mut next = vec![dir.to_owned()];
+    while let Some(dir) = next.pop() {
+        let Ok(entries) = fs::read_dir(&dir) else {
             continue;
         };
         for entry in entries.flatten() {
@@ -195,7 +193,7 @@ fn below(folder: &Path) -> Result<Vec<PathBuf>> {
                 next.push(entry.path());
             }
         }
-        found.push(folder);
+        found.push(dir);
     }
     found.sort();
     Ok(found)
@@ -203,11 +201,11 @@ fn below(folder: &Path) -> Result<Vec<PathBuf>> {
 
 /// Copies the parent's cpuset to a new directory. Version 1 starts it empty, and no process may enter an empty
 /// one.
-fn inherit_cpuset(folder: &Path) -> Result<()> {
-    let parent = folder.parent().context("a cgroup folder has a parent")?;
+fn inherit_cpuset(dir: &Path) -> Result<()> {
+    let parent = dir.parent().context("a cgroup has a parent")?;
     for file in ["cpuset.cpus", "cpuset.mems"] {
-        let own = folder.join(file);
-        if folder.starts_with(Path::new(ROOT).join("cpuset"))
+        let own = dir.join(file);
+        if dir.starts_with(Path::new(ROOT).join("cpuset"))
             && fs::read_to_string(&own).is_ok_and(|text| text.trim().is_empty())
         {
             fs::write(&own, fs::read_to_string(parent.join(file))?)?;
@@ -217,13 +215,10 @@ fn inherit_cpuset(folder: &Path) -> Result<()> {
 }
 
 /// Enables the controllers for child cgroups, which version 2 requires at every level.
-fn delegate(folder: &Path) -> Result<()> {
-    for controller in fs::read_to_string(folder.join("cgroup.controllers"))?.split_whitespace() {
+fn delegate(dir: &Path) -> Result<()> {
+    for controller in fs::read_to_string(dir.join("cgroup.controllers"))?.split_whitespace() {
         // Some controllers cannot be delegated here (real-time threads), but the kubelet does not need them.
-        let _ = fs::write(
-            folder.join("cgroup.subtree_control"),
-            format!("+{controller}"),
-        );
+        let _ = fs::write(dir.join("cgroup.subtree_control"), format!("+{controller}"));
     }
     Ok(())
 }

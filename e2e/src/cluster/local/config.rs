@@ -46,9 +46,9 @@ pub fn create(binaries: &Kubernetes) -> Result<()> {
     for component in COMPONENTS {
         // Resolve symlinks, which would dangle from the new location.
         let program = fs::canonicalize(binaries.components.join(component))?;
-        place(&program, &programs.join(component))?;
+        install_binary(&program, &programs.join(component))?;
     }
-    place(&binaries.coredns, &programs.join("coredns"))?;
+    install_binary(&binaries.coredns, &programs.join("coredns"))?;
     fs::copy(std::env::current_exe()?, programs.join("taskstore-e2e"))?;
 
     fs::create_dir_all(home(S3_NAME).join("logs"))?;
@@ -133,7 +133,7 @@ fn reserved() -> Result<(String, String)> {
 }
 
 /// Puts a binary into the cluster's own directory, where changes of the cache do not affect it.
-pub fn place(from: &Path, to: &Path) -> Result<()> {
+pub fn install_binary(from: &Path, to: &Path) -> Result<()> {
     if fs::hard_link(from, to).is_err() {
         fs::copy(from, to).with_context(|| format!("copy {}", from.display()))?;
     }

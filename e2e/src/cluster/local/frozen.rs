@@ -7,31 +7,31 @@ use rustix::process::Signal;
 
 /// The stopped processes, which continue when this is dropped.
 #[must_use]
-pub struct Paused(Vec<i32>);
+pub struct Frozen(Vec<i32>);
 
-impl Paused {
-    pub fn dns() -> Result<Paused> {
-        Paused::all(processes(Some(&format!("{CONTROL_NAME}/coredns")))?)
+impl Frozen {
+    pub fn dns() -> Result<Frozen> {
+        Frozen::all(processes(Some(&format!("{CONTROL_NAME}/coredns")))?)
     }
 
-    pub fn pod(uid: &str) -> Result<Paused> {
-        Paused::all(pod_processes(uid)?)
+    pub fn pod(uid: &str) -> Result<Frozen> {
+        Frozen::all(pod_processes(uid)?)
     }
 
     /// Stops the kubelet and the container runtime of a node, but none of its pods.
-    pub fn kubelet(node: &Worker) -> Result<Paused> {
+    pub fn kubelet(node: &Worker) -> Result<Frozen> {
         let of = |daemon: &str| processes(Some(&format!("{}/{daemon}", node.name)));
-        Paused::all([of("kubelet")?, of("containerd")?].concat())
+        Frozen::all([of("kubelet")?, of("containerd")?].concat())
     }
 
-    fn all(processes: Vec<i32>) -> Result<Paused> {
+    fn all(processes: Vec<i32>) -> Result<Frozen> {
         ensure!(!processes.is_empty(), "there is no process to stop");
         signal(&processes, Signal::STOP);
-        Ok(Paused(processes))
+        Ok(Frozen(processes))
     }
 }
 
-impl Drop for Paused {
+impl Drop for Frozen {
     fn drop(&mut self) {
         signal(&self.0, Signal::CONT);
     }

@@ -5,10 +5,10 @@
 mod certs;
 mod cgroups;
 mod config;
+mod frozen;
 pub mod layout;
 mod machines;
 mod network;
-mod paused;
 mod provisioner;
 mod s3;
 mod sysctl;
@@ -28,8 +28,8 @@ use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+pub use frozen::Frozen;
 pub use layout::Worker as Node;
-pub use paused::Paused;
 pub use provisioner::Provisioner;
 pub use s3::serve as serve_buckets;
 pub use teardown::{Buckets, leftovers};
@@ -37,21 +37,21 @@ pub use token_keys::{add_token_key, drop_earlier_token_keys};
 
 /// The binary of every pod's sandbox container.
 const PAUSE: &str = "catatonit";
-const API_LIMIT: Duration = Duration::from_secs(90);
-const READY_LIMIT: &str = "--timeout=120s";
+const API_TIMEOUT: Duration = Duration::from_secs(90);
+const READY_TIMEOUT: &str = "--timeout=120s";
 /// A disk with less room counts as full.
 const FILLED_BYTES: u64 = 1 << 20;
 const POLL: Duration = Duration::from_millis(100);
 
 /// Whether `up` created the cluster or found it running.
 #[derive(Debug, PartialEq, Eq, Clone, Copy)]
-pub enum Found {
-    Made,
+pub enum Startup {
+    Created,
     Running,
 }
 
 /// Brings the cluster up from any state: absent, partial or running.
-pub async fn up() -> Result<Found> {
+pub async fn up() -> Result<Startup> {
     host::require_root()?;
     let (binaries, ()) = tokio::try_join!(kubernetes::programs(), host::prepare())?;
     let pause = crate::release::images::from_binary(
@@ -65,16 +65,16 @@ pub async fn up() -> Result<Found> {
     let _lock = lock().await?;
     if usable(&binaries)? {
         revive(&pause).await?;
-        return Ok(Found::Running);
+        return Ok(Startup::Running);
     }
-    if !teardown::leftovers_beside_buckets()?.is_empty() {
-        let down = teardown::down(Buckets::Stay);
+    if !teardown::leftovers_except_buckets()?.is_empty() {
+        let down = teardown::down(Buckets::Keep);
         step("Clean up the previous cluster", down).await?;
     }
     fs::create_dir_all(layout::state())?;
     create(&binaries, &pause).await?;
-    fs::write(layout::ready_mark(), mark(&binaries)?)?;
-    Ok(Found::Made)
+    fs::write(layout::ready_mark(), fingerprint(&binaries)?)?;
+    Ok(Startup::Created)
 }
 
 /// Takes the cluster down, in whatever state it is.
@@ -86,7 +86,7 @@ pub async fn down(buckets: Buckets) -> Result<()> {
 /// Returns one line per machine, or an error if the cluster is incomplete.
 pub async fn status() -> Result<String> {
     if !layout::ready_mark().exists() {
-        let left = teardown::leftovers_beside_buckets()?;
+        let left = teardown::leftovers_except_buckets()?;
         if left.is_empty() {
             bail!("there is no local cluster: `cargo cluster up` creates one");
         }
@@ -96,12 +96,12 @@ pub async fn status() -> Result<String> {
         );
     }
     let mut text = String::new();
-    let mut whole = machine(&mut text, CONTROL_NAME, machines::CONTROL_DAEMONS)?;
+    let mut full = machine(&mut text, CONTROL_NAME, machines::CONTROL_DAEMONS)?;
     if s3::was_started() {
-        whole &= machine(&mut text, S3_NAME, machines::S3_DAEMONS)?;
+        full &= machine(&mut text, S3_NAME, machines::S3_DAEMONS)?;
     }
     for worker in &WORKERS {
-        whole &= machine(&mut text, worker.name, machines::WORKER_DAEMONS)?;
+        full &= machine(&mut text, worker.name, machines::WORKER_DAEMONS)?;
     }
     let nodes = [
         "get",
@@ -113,7 +113,7 @@ pub async fn status() -> Result<String> {
         Ok(table) => text.push_str(&table),
         Err(error) => bail!("{text}\nthe API server is unreachable: {error:#}"),
     }
-    if !whole {
+    if !full {
         bail!("{text}\nsome daemons are not running: `cargo cluster up` starts them");
     }
     Ok(text)
@@ -126,8 +126,8 @@ pub async fn load(archive: &Path) -> Result<()> {
 
 /// Tags an image on every running node. A name without a registry resolves to Docker Hub.
 pub async fn name_image(reference: &str, name: &str) -> Result<()> {
-    let whole = format!("docker.io/library/{name}");
-    images(&["tag", "--force", reference, &whole]).await
+    let full = format!("docker.io/library/{name}");
+    images(&["tag", "--force", reference, &full]).await
 }
 
 async fn images(arguments: &[&str]) -> Result<()> {
@@ -198,13 +198,13 @@ pub fn fill(volume: &Path) -> Result<PathBuf> {
 
 /// Partitions these nodes and their pods from everything else, including DNS and the API server. They still reach each
 /// other.
-pub async fn cut(island: &[&Worker]) -> Result<()> {
-    network::cut(island).await
+pub async fn cut(partition: &[&Worker]) -> Result<()> {
+    network::cut(partition).await
 }
 
 /// Reconnects a partitioned node.
-pub async fn mend(node: &Worker) -> Result<()> {
-    network::mend(node).await
+pub async fn heal(node: &Worker) -> Result<()> {
+    network::heal(node).await
 }
 
 /// Runs work in a node's network, so that its connections come from that node.
@@ -215,7 +215,7 @@ where
 {
     use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
     let network = fs::File::open(layout::namespace_file(node.name))?;
-    let (tell, told) = tokio::sync::oneshot::channel();
+    let (sender, receiver) = tokio::sync::oneshot::channel();
     // The work needs a thread of its own, because the thread stays in the node's network.
     std::thread::spawn(move || {
         let done = move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network))
@@ -227,9 +227,11 @@ where
             })
             .and_then(|runtime| runtime.block_on(work()));
         // The caller may have given up.
-        let _ = tell.send(done);
+        let _ = sender.send(done);
     });
-    told.await.context("the thread on the node has panicked")?
+    receiver
+        .await
+        .context("the thread on the node has panicked")?
 }
 
 /// The local cluster's kubectl, for the harness' own steps.
@@ -281,7 +283,7 @@ async fn revive(pause: &Path) -> Result<()> {
     s3::revive().await?;
     for worker in &WORKERS {
         if machines::missing(worker.name, machines::WORKER_DAEMONS)?.is_empty() {
-            mend(worker).await?;
+            heal(worker).await?;
             continue;
         }
         say(&format!("restarting {}", worker.name));
@@ -314,7 +316,7 @@ async fn nodes(pause: &Path) -> Result<()> {
         "--for=condition=Ready",
         "nodes",
         "--all",
-        READY_LIMIT,
+        READY_TIMEOUT,
     ])
     .await?;
     Ok(())
@@ -336,11 +338,11 @@ async fn wait_for<T, F: Future<Output = Result<T>>>(
     let start = Instant::now();
     loop {
         match attempt().await {
-            Err(error) if start.elapsed() > API_LIMIT => {
+            Err(error) if start.elapsed() > API_TIMEOUT => {
                 return Err(error).with_context(|| {
                     format!(
                         "{what} did not come up in {} s; logs are in {}/nodes/*/logs",
-                        API_LIMIT.as_secs(),
+                        API_TIMEOUT.as_secs(),
                         layout::STATE
                     )
                 });
@@ -354,11 +356,11 @@ async fn wait_for<T, F: Future<Output = Result<T>>>(
 /// Shares the directory of volumes, so that the mount of a sized volume shows in every node's own view of the machine.
 async fn share_volumes() -> Result<()> {
     fs::create_dir_all(layout::volumes())?;
-    let folder = layout::volumes();
-    let folder = folder.display();
-    crate::process::run(&format!("mount --bind {folder} {folder}")).await?;
-    crate::process::run(&format!("mount --make-private {folder}")).await?;
-    crate::process::run(&format!("mount --make-shared {folder}")).await?;
+    let dir = layout::volumes();
+    let dir = dir.display();
+    crate::process::run(&format!("mount --bind {dir} {dir}")).await?;
+    crate::process::run(&format!("mount --make-private {dir}")).await?;
+    crate::process::run(&format!("mount --make-shared {dir}")).await?;
     Ok(())
 }
 
@@ -366,12 +368,12 @@ async fn share_volumes() -> Result<()> {
 /// init process is alive.
 fn usable(binaries: &Kubernetes) -> Result<bool> {
     let same = fs::read_to_string(layout::ready_mark())
-        .is_ok_and(|text| mark(binaries).is_ok_and(|mark| mark == text));
+        .is_ok_and(|text| fingerprint(binaries).is_ok_and(|fingerprint| fingerprint == text));
     Ok(same && machines::missing(CONTROL_NAME, &["init"])?.is_empty())
 }
 
 /// Identifies the inputs that the cluster was built from.
-fn mark(binaries: &Kubernetes) -> Result<String> {
+fn fingerprint(binaries: &Kubernetes) -> Result<String> {
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id")?;
     let sources = blake3::hash(
         concat!(

@@ -14,7 +14,7 @@ const CUT_TABLE: &str = "taskstore_cut";
 
 /// Creates everything but the workers' own namespaces.
 pub async fn create() -> Result<()> {
-    refuse_overlap().await?;
+    check_no_overlap().await?;
     let fabric = namespace(FABRIC);
     run(&format!("ip netns add {fabric}")).await?;
     run(&format!("ip -n {fabric} link set lo up")).await?;
@@ -91,29 +91,29 @@ pub async fn remove_namespace(name: &str) -> Result<()> {
 }
 
 /// Drops all packets between these nodes and the rest, in both directions, until `heal`.
-pub async fn cut(island: &[&Worker]) -> Result<()> {
-    let places = island.iter().flat_map(|node| [node.address, node.pods]);
-    let island_addresses = places.collect::<Vec<_>>().join(", ");
+pub async fn cut(partition: &[&Worker]) -> Result<()> {
+    let addresses = partition.iter().flat_map(|node| [node.address, node.pods]);
+    let partition_addresses = addresses.collect::<Vec<_>>().join(", ");
     let rules = format!(
         "table inet {CUT_TABLE} {{
            chain arriving {{
              type filter hook prerouting priority -400;
-             iifname {UPLINK} ip saddr {ALL} ip saddr != {{ {island_addresses} }} drop;
+             iifname {UPLINK} ip saddr {ALL} ip saddr != {{ {partition_addresses} }} drop;
            }}
            chain leaving {{
              type filter hook postrouting priority 400;
-             oifname {UPLINK} ip daddr {ALL} ip daddr != {{ {island_addresses} }} drop;
+             oifname {UPLINK} ip daddr {ALL} ip daddr != {{ {partition_addresses} }} drop;
            }}
          }}"
     );
-    for node in island {
-        mend(node).await?;
+    for node in partition {
+        heal(node).await?;
         feed(&mut inside(node.name, &["nft", "-f", "-"]), &rules).await?;
     }
     Ok(())
 }
 
-pub async fn mend(worker: &Worker) -> Result<()> {
+pub async fn heal(worker: &Worker) -> Result<()> {
     let rules = format!("table inet {CUT_TABLE}\ndelete table inet {CUT_TABLE}\n");
     feed(&mut inside(worker.name, &["nft", "-f", "-"]), &rules).await?;
     Ok(())
@@ -163,7 +163,7 @@ async fn route_to_pods(name: &str, of: impl Fn(&Worker) -> bool) -> Result<()> {
 }
 
 /// Fails if the machine itself uses addresses of the cluster's range.
-async fn refuse_overlap() -> Result<()> {
+async fn check_no_overlap() -> Result<()> {
     let taken =
         crate::process::output(&mut line(&format!("ip -4 route show table all root {ALL}")))
             .await?;

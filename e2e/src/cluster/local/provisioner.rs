@@ -25,7 +25,7 @@ use tokio::sync::Mutex;
 const NAME: &str = "taskstore.dev/local";
 const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 const PROVISIONED_BY: &str = "pv.kubernetes.io/provisioned-by";
-const TRY_AGAIN: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 #[derive(clap::Args, Debug)]
 pub struct Provisioner {
@@ -41,7 +41,7 @@ struct Volumes {
     client: Client,
     root: PathBuf,
     /// Serializes work on PVCs and volumes.
-    turn: Mutex<()>,
+    lock: Mutex<()>,
 }
 
 impl Provisioner {
@@ -53,11 +53,11 @@ impl Provisioner {
         let own = Arc::new(Volumes {
             client,
             root: self.volumes,
-            turn: Mutex::default(),
+            lock: Mutex::default(),
         });
         let claims = Controller::new(claims, watcher::Config::default()).run(
             async |claim, own: Arc<Volumes>| {
-                let _turn = own.turn.lock().await;
+                let _turn = own.lock.lock().await;
                 Ok(settled(own.claim(&claim).await))
             },
             |_, never: &Infallible, _| match *never {},
@@ -65,7 +65,7 @@ impl Provisioner {
         );
         let volumes = Controller::new(volumes, watcher::Config::default()).run(
             async |volume, own: Arc<Volumes>| {
-                let _turn = own.turn.lock().await;
+                let _turn = own.lock.lock().await;
                 Ok(settled(own.volume(&volume).await))
             },
             |_, never: &Infallible, _| match *never {},
@@ -84,7 +84,7 @@ fn settled(done: Result<()>) -> Action {
         Ok(()) => Action::await_change(),
         Err(error) => {
             say(&format!("will try again: {error:#}"));
-            Action::requeue(TRY_AGAIN)
+            Action::requeue(RETRY_DELAY)
         }
     }
 }
@@ -214,7 +214,7 @@ impl Volumes {
             let (name, how) = (volume.name_any(), DeleteParams::default());
             let gone = volumes.delete(&name, &how).await;
             gone.map(drop).or_else(|error| match error {
-                kube::Error::Api(answer) if answer.code == 404 => Ok(()),
+                kube::Error::Api(response) if response.code == 404 => Ok(()),
                 error => Err(error),
             })?;
         }

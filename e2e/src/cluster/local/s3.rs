@@ -34,15 +34,15 @@ async fn start(program: &Path) -> Result<()> {
             machines::kill(S3_NAME).await?;
             network::create_s3().await?;
         } else {
-            config::place(program, &state().join(PROGRAM))?;
+            config::install_binary(program, &state().join(PROGRAM))?;
         }
         machines::start_s3().await?;
     }
     let server = (S3, S3_PORT);
-    let answers = wait_for("the S3 server", || async {
+    let responses = wait_for("the S3 server", || async {
         Ok(TcpStream::connect(server).await?)
     });
-    answers.await.map(drop)
+    responses.await.map(drop)
 }
 
 /// Whether the S3 server was ever started for this cluster.

@@ -10,14 +10,14 @@ use std::time::{Duration, Instant};
 
 /// After `up` was killed, processes that it had just started run on for a moment and may create again what was
 /// removed.
-const ORPHANS_LIMIT: Duration = Duration::from_secs(20);
-const LOOK_AGAIN: Duration = Duration::from_millis(200);
+const ORPHANS_TIMEOUT: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// What happens to the S3 buckets when the cluster is deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Buckets {
-    Go,
-    Stay,
+    Delete,
+    Keep,
 }
 
 /// Removes the cluster. An error lists what is left.
@@ -26,12 +26,12 @@ pub async fn down(buckets: Buckets) -> Result<()> {
     loop {
         let outcome = remove(buckets).await;
         let left = match buckets {
-            Buckets::Go => leftovers()?,
-            Buckets::Stay => leftovers_beside_buckets()?,
+            Buckets::Delete => leftovers()?,
+            Buckets::Keep => leftovers_except_buckets()?,
         };
         match outcome {
             Ok(()) if left.is_empty() => return Ok(()),
-            _ if start.elapsed() < ORPHANS_LIMIT => tokio::time::sleep(LOOK_AGAIN).await,
+            _ if start.elapsed() < ORPHANS_TIMEOUT => tokio::time::sleep(POLL_INTERVAL).await,
             Ok(()) => bail!(
                 "could not remove these parts of the local cluster:\n{}",
                 left.join("\n")
@@ -61,13 +61,13 @@ async fn remove(what: Buckets) -> Result<()> {
     for device in loop_devices() {
         let _ = run(&format!("losetup --detach /dev/{device}")).await;
     }
-    forget_namespace_folder().await;
+    remove_netns_dir().await;
     cgroups::remove(None)?;
     sysctl::restore()?;
     if state().exists() {
         fs::remove_dir_all(state())?;
     }
-    if what == Buckets::Go && buckets().exists() {
+    if what == Buckets::Delete && buckets().exists() {
         fs::remove_dir_all(buckets())?;
     }
     Ok(())
@@ -75,7 +75,7 @@ async fn remove(what: Buckets) -> Result<()> {
 
 /// Describes everything of a cluster that exists on this machine.
 pub fn leftovers() -> Result<Vec<String>> {
-    let mut left = leftovers_beside_buckets()?;
+    let mut left = leftovers_except_buckets()?;
     if buckets().exists() {
         left.push(format!("directory {BUCKETS}"));
     }
@@ -83,7 +83,7 @@ pub fn leftovers() -> Result<Vec<String>> {
 }
 
 /// Like `leftovers`, but without the buckets, which may be kept on purpose while there is no cluster.
-pub fn leftovers_beside_buckets() -> Result<Vec<String>> {
+pub fn leftovers_except_buckets() -> Result<Vec<String>> {
     let mut left: Vec<String> = cgroups::processes(None)?
         .iter()
         .map(|pid| format!("process {pid}"))
@@ -115,7 +115,7 @@ pub fn leftovers_beside_buckets() -> Result<Vec<String>> {
 
 /// Removes the directory of the network namespaces if it is empty. iproute2 mounts it over itself with the first
 /// namespace.
-async fn forget_namespace_folder() {
+async fn remove_netns_dir() {
     let empty = fs::read_dir("/run/netns").is_ok_and(|mut entries| entries.next().is_none());
     if empty && run("umount /run/netns").await.is_ok() {
         // An error does not matter, because an empty directory does no harm.

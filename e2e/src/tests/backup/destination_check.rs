@@ -2,9 +2,9 @@
 //! Secret with standard variables. A wrong key or region must be rejected.
 
 use crate::cluster::bucket;
-use crate::cluster::store::READY_LIMIT;
+use crate::cluster::store::READY_TIMEOUT;
 use crate::release::images;
-use crate::tests::Story;
+use crate::tests::TestContext;
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, LogParams};
@@ -13,17 +13,17 @@ use kube::runtime::wait::await_condition;
 /// The server's own region, which is also the client's default.
 const REGION: &str = "--region=us-east-1";
 
-pub async fn fit_for_backups(story: Story) -> Result<()> {
+pub async fn against_s3(test: TestContext) -> Result<()> {
     bucket::make().await?;
-    bucket::secret(&story.cluster, &story.namespace).await?;
+    bucket::secret(&test.cluster, &test.namespace).await?;
     let bad = ["create", "secret", "generic", "wrong"];
     let keys = [
         "--from-literal=AWS_ACCESS_KEY_ID=taskstore-local",
         "--from-literal=AWS_SECRET_ACCESS_KEY=wrong",
     ];
-    story.kubectl(&[&bad[..], &keys].concat()).await?;
+    test.kubectl(&[&bad[..], &keys].concat()).await?;
     let ca = format!("--from-literal=ca.crt={}", bucket::ca_pem()?);
-    story.kubectl(&["create", "configmap", "ca", &ca]).await?;
+    test.kubectl(&["create", "configmap", "ca", &ca]).await?;
 
     let mut whole = vec![
         ("AWS_ENDPOINT_URL", bucket::endpoint_here()),
@@ -37,7 +37,7 @@ pub async fn fit_for_backups(story: Story) -> Result<()> {
     let whole = whole.iter().map(String::as_str);
     let create = ["create", "secret", "generic", "whole"];
     let create: Vec<&str> = create.into_iter().chain(whole).collect();
-    story.kubectl(&create).await?;
+    test.kubectl(&create).await?;
 
     let endpoint = format!("--endpoint={}", bucket::endpoint());
     let given = |style| vec![endpoint.as_str(), "--ca-file=/ca/ca.crt", style];
@@ -46,38 +46,39 @@ pub async fn fit_for_backups(story: Story) -> Result<()> {
         ("in-host", bucket::SECRET, given(REGION)),
         ("by-secret", "whole", Vec::new()),
     ] {
-        let (phase, said) = check(&story, name, secret, &arguments).await?;
+        let (phase, reported) = check(&test, name, secret, &arguments).await?;
         ensure!(
             phase == "Succeeded",
-            "the check {name} ended as {phase}: {said}"
+            "the check {name} ended as {phase}: {reported}"
         );
     }
-    let (phase, said) = check(&story, "far", bucket::SECRET, &given("--region=eu-west-1")).await?;
+    let (phase, reported) =
+        check(&test, "far", bucket::SECRET, &given("--region=eu-west-1")).await?;
     ensure!(
-        phase == "Failed" && said.contains("us-east-1"),
-        "a check for another region ended as {phase}: {said}"
+        phase == "Failed" && reported.contains("us-east-1"),
+        "a check for another region ended as {phase}: {reported}"
     );
-    let (phase, said) = check(&story, "wrong", "wrong", &given("--path-style")).await?;
+    let (phase, reported) = check(&test, "wrong", "wrong", &given("--path-style")).await?;
     ensure!(
-        phase == "Failed" && said.contains("credentials are not accepted"),
-        "a check with a wrong key ended as {phase}: {said}"
+        phase == "Failed" && reported.contains("credentials are not accepted"),
+        "a check with a wrong key ended as {phase}: {reported}"
     );
-    let left = bucket::folder().join(&story.namespace);
+    let left = bucket::dir().join(&test.namespace);
     ensure!(!left.exists(), "the checks left {}", left.display());
     Ok(())
 }
 
 /// Runs `taskstore backup check` in a pod. Returns the pod's final phase and its output.
 async fn check(
-    story: &Story,
+    test: &TestContext,
     name: &str,
     secret: &str,
     arguments: &[&str],
 ) -> Result<(String, String)> {
     let image = images::product().await?.node.reference;
-    let url = bucket::url(&story.namespace);
+    let url = bucket::url(&test.namespace);
     let arguments: String = arguments.iter().map(|it| format!("\"{it}\", ")).collect();
-    story
+    test
         .apply(&format!(
             "apiVersion: v1
 kind: Pod
@@ -98,15 +99,15 @@ spec:
 "
         ))
         .await?;
-    let pods: Api<Pod> = Api::namespaced(story.cluster.client().await?, &story.namespace);
+    let pods: Api<Pod> = Api::namespaced(test.cluster.client().await?, &test.namespace);
     let ended = |pod: Option<&Pod>| {
         phase(pod).is_some_and(|phase| phase != "Pending" && phase != "Running")
     };
-    let pod = tokio::time::timeout(READY_LIMIT, await_condition(pods.clone(), name, ended))
+    let pod = tokio::time::timeout(READY_TIMEOUT, await_condition(pods.clone(), name, ended))
         .await
         .context("the check does not end")??;
-    let said = pods.logs(name, &LogParams::default()).await?;
-    Ok((phase(pod.as_ref()).unwrap_or_default().to_owned(), said))
+    let reported = pods.logs(name, &LogParams::default()).await?;
+    Ok((phase(pod.as_ref()).unwrap_or_default().to_owned(), reported))
 }
 
 fn phase(pod: Option<&Pod>) -> Option<&str> {

@@ -2,13 +2,13 @@
 //! restore after losing all volumes.
 
 use super::restore::{
-    APART, EARLY, LATE, check_moment, check_until, ended_well, kept, ordered, place, shipped,
-    shipped_past,
+    APART, EARLY, LATE, apply_restore, await_shipped, await_shipped_past, check_moment,
+    check_until, destination, expect_completed, with_backups,
 };
-use super::s3::by_hand;
+use super::s3::take_backup;
 use crate::cluster::bucket;
-use crate::cluster::store::{KUBECTL_LIMIT, READY_LIMIT, Store};
-use crate::tests::Story;
+use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store};
+use crate::tests::TestContext;
 use crate::tests::recovery::quorum_loss::{HELD_NAMESPACE, check_held, create, hold};
 use crate::tests::support::fixtures::small;
 use crate::tests::support::load::Load;
@@ -23,25 +23,28 @@ use kube::api::{Api, ListParams};
 use std::time::Instant;
 use taskstore_api::{TaskStoreClient, v1};
 
-pub async fn gone_back(story: Story) -> Result<()> {
+pub async fn point_in_time(test: TestContext) -> Result<()> {
     bucket::make().await?;
-    bucket::secret(&story.cluster, &story.namespace).await?;
-    let store = Store::open(&story.cluster, &story.namespace, "store").await?;
-    story.apply(&small(&store.name, 3)).await?;
-    store.ready(3, READY_LIMIT).await?;
-    let policy = format!("{{\"backup\": {{\"destination\": {}}}}}", place(&story)?);
+    bucket::secret(&test.cluster, &test.namespace).await?;
+    let store = Store::open(&test.cluster, &test.namespace, "store").await?;
+    test.apply(&small(&store.name, 3)).await?;
+    store.ready(3, READY_TIMEOUT).await?;
+    let policy = format!(
+        "{{\"backup\": {{\"destination\": {}}}}}",
+        destination(&test)?
+    );
     store.patch(&policy).await?;
-    store.healed(3, READY_LIMIT).await?;
+    store.healed(3, READY_TIMEOUT).await?;
     let load = Load::start(&store, "before").await?;
-    load.goes_on(50).await?;
-    by_hand(&store, "first").await?;
-    load.goes_on(50).await?;
-    by_hand(&store, "second").await?;
+    load.await_creates(50).await?;
+    take_backup(&store, "first").await?;
+    load.await_creates(50).await?;
+    take_backup(&store, "second").await?;
     let ledger = load.finish().await?;
     // This load spans the restore point, and runs until the cluster is healthy again.
     let load = Load::start(&store, "meanwhile").await?;
-    load.goes_on(50).await?;
-    let client = store.client().await?.with_deadline(READY_LIMIT);
+    load.await_creates(50).await?;
+    let client = store.client().await?.with_deadline(READY_TIMEOUT);
     create(&client, EARLY).await?;
     let held = hold(&client).await?;
     tokio::time::sleep(APART).await;
@@ -49,23 +52,24 @@ pub async fn gone_back(story: Story) -> Result<()> {
     tokio::time::sleep(APART).await;
     settle_early(&client).await?;
     create(&client, LATE).await?;
-    let was = shipped_past(&store, good).await?;
-    offline::compares(&story, &was).await?;
-    let old = store.healed(3, READY_LIMIT).await?;
+    let was = await_shipped_past(&store, good).await?;
+    offline::check_log_replay(&test, &was).await?;
+    let old = store.healed(3, READY_TIMEOUT).await?;
     let old = old.status.context("no status")?.members;
 
-    refused(&story, &was, good).await?;
-    load.goes_on(20).await?;
+    check_wrong_identity_fails(&test, &was, good).await?;
+    load.await_creates(20).await?;
     load.take_gap_ms();
     let start = Instant::now();
-    let status = go_back(&story, "back", &was, was.incarnation, good).await?;
-    let restored = ended_well(&status)?;
-    load.goes_on(20).await?;
+    let status = restore_in_place(&test, "back", &was, was.incarnation, good).await?;
+    let restored = expect_completed(&status)?;
+    load.await_creates(20).await?;
     let gap_seconds = load.take_gap_ms() / 1e3;
-    story.figures.add("in_place_write_gap_seconds", gap_seconds);
-    let whole = store.ready(3, READY_LIMIT).await?;
+    test.measurements
+        .add("in_place_write_gap_seconds", gap_seconds);
+    let whole = store.ready(3, READY_TIMEOUT).await?;
     let seconds = start.elapsed().as_secs_f64();
-    story.figures.add("in_place_whole_seconds", seconds);
+    test.measurements.add("in_place_whole_seconds", seconds);
     let meanwhile = load.stop().await;
 
     let is = whole.status.and_then(|status| status.identity);
@@ -74,68 +78,67 @@ pub async fn gone_back(story: Story) -> Result<()> {
         is.cluster_id == was.cluster_id && is.incarnation > was.incarnation,
         "the identity was {was:?} and after the restore is {is:?}"
     );
-    let client = store.client().await?.with_deadline(READY_LIMIT);
+    let client = store.client().await?.with_deadline(READY_TIMEOUT);
     ledger.check(&client).await.context("after the restore")?;
     let second = Timestamp::from_second(good.as_second())?;
     let kept = meanwhile.check_until(&client, second).await;
     kept.context("the load that ran in that second")?;
     check_moment(&client, &good).await?;
     check_held(&client, &held).await?;
-    is_kept(&store, &old).await?;
-    offline::agrees(&story, &was, &restored).await?;
-    story
-        .kubectl(&["delete", "taskstorerestore", "back"])
+    check_old_state_retained(&store, &old).await?;
+    offline::check_same_state(&test, &was, &restored).await?;
+    test.kubectl(&["delete", "taskstorerestore", "back"])
         .await?;
-    let again = go_back(&story, "back", &was, was.incarnation, good).await?;
+    let again = restore_in_place(&test, "back", &was, was.incarnation, good).await?;
     ensure!(
-        ended_well(&again)? == restored
+        expect_completed(&again)? == restored
             && store.get().await?.status.and_then(|now| now.identity) == Some(is),
         "the restore was applied again and ended as {again:?}"
     );
     let after = Load::start(&store, "after").await?;
-    after.goes_on(50).await?;
+    after.await_creates(50).await?;
     // The new incarnation backs up into its own directory, leaving the source's untouched.
-    let (_, backup) = by_hand(&store, "after").await?;
-    offline::restores(&story, "after", &backup).await?;
+    let (_, backup) = take_backup(&store, "after").await?;
+    offline::restores(&test, "after", &backup).await?;
     after.finish().await.map(drop)
 }
 
 /// Deletes all pods and volumes under load, leaving only the custom resources and the bucket.
-pub async fn volumes_lost(story: Story) -> Result<()> {
-    let (store, load) = kept(&story).await?;
-    by_hand(&store, "second").await?;
-    let client = store.client().await?.with_deadline(READY_LIMIT);
+pub async fn volumes_lost(test: TestContext) -> Result<()> {
+    let (store, load) = with_backups(&test).await?;
+    take_backup(&store, "second").await?;
+    let client = store.client().await?.with_deadline(READY_TIMEOUT);
     let held = hold(&client).await?;
-    let was = shipped(&store, &client).await?;
-    load.goes_on(100).await?;
+    let was = await_shipped(&store, &client).await?;
+    load.await_creates(100).await?;
 
     let old = store.get().await?.status.context("no status")?.members;
     for what in ["persistentvolumeclaims", "pods"] {
         let delete = ["delete", what, "--all", "--wait=false"];
-        story.kubectl(&delete).await?;
+        test.kubectl(&delete).await?;
     }
     for member in &old {
         let volume = format!("persistentvolumeclaim/{}", member.pod);
-        let gone = ["wait", "--for=delete", &volume, KUBECTL_LIMIT];
-        story.kubectl(&gone).await?;
+        let gone = ["wait", "--for=delete", &volume, KUBECTL_TIMEOUT];
+        test.kubectl(&gone).await?;
     }
     let ledger = load.stop().await;
     let start = Instant::now();
     // No safety backup, because a cluster without quorum cannot take one.
-    let order = order(&story, "back", &was, &was, false)?;
-    let status = ordered(&story, "back", &order).await?;
-    let restored = ended_well(&status)?;
-    store.ready(3, READY_LIMIT).await?;
+    let yaml = restore_manifest(&test, "back", &was, &was, false)?;
+    let status = apply_restore(&test, "back", &yaml).await?;
+    let restored = expect_completed(&status)?;
+    store.ready(3, READY_TIMEOUT).await?;
     let seconds = start.elapsed().as_secs_f64();
-    story.figures.add("volumes_lost_whole_seconds", seconds);
+    test.measurements.add("volumes_lost_whole_seconds", seconds);
 
-    let client = store.client().await?.with_deadline(READY_LIMIT);
-    check_until(&story, "volumes_lost", &ledger, &client, &restored).await?;
+    let client = store.client().await?.with_deadline(READY_TIMEOUT);
+    check_until(&test, "volumes_lost", &ledger, &client, &restored).await?;
     check_held(&client, &held).await?;
-    offline::agrees(&story, &was, &restored).await?;
-    offline::compares(&story, &was).await?;
+    offline::check_same_state(&test, &was, &restored).await?;
+    offline::check_log_replay(&test, &was).await?;
     let after = Load::start(&store, "after").await?;
-    after.goes_on(50).await?;
+    after.await_creates(50).await?;
     after.finish().await.map(drop)
 }
 
@@ -163,8 +166,8 @@ async fn settle_early(client: &TaskStoreClient) -> Result<()> {
 }
 
 /// Restores the cluster in place to `moment`, and returns the final status.
-async fn go_back(
-    story: &Story,
+async fn restore_in_place(
+    test: &TestContext,
     name: &str,
     was: &Identity,
     confirmed: u16,
@@ -175,19 +178,19 @@ async fn go_back(
         ..was.clone()
     };
     let upto = format!("upto: {{ time: \"{moment:.0}\" }}");
-    let order = order(story, name, was, &was_confirmed, true)?;
-    ordered(story, name, &format!("{order}  {upto}\n")).await
+    let yaml = restore_manifest(test, name, was, &was_confirmed, true)?;
+    apply_restore(test, name, &format!("{yaml}  {upto}\n")).await
 }
 
 /// Returns the manifest of an in-place restore to the end of the shipped log.
-pub fn order(
-    story: &Story,
+pub fn restore_manifest(
+    test: &TestContext,
     name: &str,
     was: &Identity,
     confirmed: &Identity,
     safety_backup: bool,
 ) -> Result<String> {
-    let place = place(story)?;
+    let place = destination(test)?;
     let lineage = |of: &Identity| {
         let (id, incarnation) = (&of.cluster_id, of.incarnation);
         format!("{{ clusterId: {id}, incarnation: {incarnation} }}")
@@ -208,8 +211,12 @@ spec:
 }
 
 /// A restore with the wrong identity must fail, and say where to find the right one.
-async fn refused(story: &Story, was: &Identity, moment: Timestamp) -> Result<()> {
-    let status = go_back(story, "mistaken", was, was.incarnation + 1, moment).await?;
+async fn check_wrong_identity_fails(
+    test: &TestContext,
+    was: &Identity,
+    moment: Timestamp,
+) -> Result<()> {
+    let status = restore_in_place(test, "mistaken", was, was.incarnation + 1, moment).await?;
     let message = status.message.clone().unwrap_or_default();
     ensure!(
         status.phase == RestorePhase::Failed && message.contains("status.identity"),
@@ -219,7 +226,7 @@ async fn refused(story: &Story, was: &Identity, moment: Timestamp) -> Result<()>
 }
 
 /// Checks that the previous state is kept: on the old volumes, and in the backup that was made right before.
-async fn is_kept(store: &Store, old: &[MemberStatus]) -> Result<()> {
+async fn check_old_state_retained(store: &Store, old: &[MemberStatus]) -> Result<()> {
     for member in old {
         ensure!(
             store.is_retired(&member.pod).await?,

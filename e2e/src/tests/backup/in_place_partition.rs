@@ -1,15 +1,17 @@
 //! An in-place restore while old members keep running behind a partition. A partitioned minority can neither serve nor
 //! rejoin. A partitioned quorum serves its side, but no client that has seen the new incarnation.
 
-use super::in_place::order;
-use super::restore::{ended_well, kept, ordered, shipped, shipped_past};
-use super::s3::by_hand;
+use super::in_place::restore_manifest;
+use super::restore::{
+    apply_restore, await_shipped, await_shipped_past, expect_completed, with_backups,
+};
+use super::s3::take_backup;
 use crate::cluster::local;
-use crate::cluster::store::{KUBECTL_LIMIT, READY_LIMIT, Store};
-use crate::tests::Story;
-use crate::tests::recovery::partition::Island;
+use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store};
+use crate::tests::TestContext;
+use crate::tests::recovery::partition::Partition;
 use crate::tests::recovery::quorum_loss::{
-    Before, Survivor, accept, check_held, check_history, create,
+    BeforeLoss, Survivor, accept, check_held, check_lost_members_stay_out, create,
 };
 use crate::tests::support::load::Load;
 use crate::tests::support::offline;
@@ -22,102 +24,106 @@ use kube::runtime::wait::await_condition;
 use tokio::time::timeout;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum CutOff {
+enum Partitioned {
     Minority,
     Majority,
 }
 
-pub async fn minority(story: Story) -> Result<()> {
-    gone_back(&story, CutOff::Minority).await
+pub async fn minority(test: TestContext) -> Result<()> {
+    run(&test, Partitioned::Minority).await
 }
 
-pub async fn majority(story: Story) -> Result<()> {
-    gone_back(&story, CutOff::Majority).await
+pub async fn majority(test: TestContext) -> Result<()> {
+    run(&test, Partitioned::Majority).await
 }
 
-async fn gone_back(story: &Story, who: CutOff) -> Result<()> {
-    let (store, load) = kept(story).await?;
-    by_hand(&store, "second").await?;
-    let mut before = Before::with(store, load, Survivor::Follower).await?;
-    if who == CutOff::Minority {
+async fn run(test: &TestContext, who: Partitioned) -> Result<()> {
+    let (store, load) = with_backups(test).await?;
+    take_backup(&store, "second").await?;
+    let mut before = BeforeLoss::with(store, load, Survivor::Follower).await?;
+    if who == Partitioned::Minority {
         before.lost.truncate(1);
     }
-    let was = shipped(&before.store, &before.client).await?;
-    offline::compares(story, &was).await?;
-    if who == CutOff::Majority {
-        before.hand_over_to_lost().await?;
+    let was = await_shipped(&before.store, &before.client).await?;
+    offline::check_log_replay(test, &was).await?;
+    if who == Partitioned::Majority {
+        before.transfer_leadership_to_lost().await?;
     }
-    let island = Island::of(&before.store, &before.lost).await?;
+    let partition = Partition::of(&before.store, &before.lost).await?;
     let load = Load::start(&before.store, "meanwhile").await?;
-    load.goes_on(50).await?;
-    local::cut(&island.nodes).await?;
-    let outcome = beside(story, &before, &was, &island, load, who).await;
-    island.mend().await?;
+    load.await_creates(50).await?;
+    local::cut(&partition.nodes).await?;
+    let outcome = restore_during_partition(test, &before, &was, &partition, load, who).await;
+    partition.heal().await?;
     outcome?;
-    check_history(&before.store, &before.lost).await
+    check_lost_members_stay_out(&before.store, &before.lost).await
 }
 
-async fn beside(
-    story: &Story,
-    before: &Before,
+async fn restore_during_partition(
+    test: &TestContext,
+    before: &BeforeLoss,
     was: &Identity,
-    island: &Island,
+    partition: &Partition,
     load: Load,
-    who: CutOff,
+    who: Partitioned,
 ) -> Result<()> {
-    let Before { store, client, .. } = before;
+    let BeforeLoss { store, client, .. } = before;
     // Until Kubernetes notices the partition, it schedules new pods onto unreachable nodes.
-    for node in &island.nodes {
+    for node in &partition.nodes {
         let name = format!("node/{}", node.name);
         let unheard = [
             "wait",
             "--for=condition=Ready=Unknown",
             &name,
-            KUBECTL_LIMIT,
+            KUBECTL_TIMEOUT,
         ];
-        story.cluster.kubectl(&unheard).await?;
+        test.cluster.kubectl(&unheard).await?;
     }
     // A cluster without quorum cannot take a safety backup.
-    let mut order = order(story, "back", was, was, who == CutOff::Minority)?;
+    let mut yaml = restore_manifest(test, "back", was, was, who == Partitioned::Minority)?;
     match who {
-        CutOff::Minority => {
-            island.serves_nobody().await?;
+        Partitioned::Minority => {
+            partition.check_unavailable().await?;
             // One of the remaining members ships the log up to this moment.
             let moment = Timestamp::now();
-            shipped_past(store, moment).await?;
-            order += &format!("  upto: {{ time: \"{moment:.0}\" }}\n");
+            await_shipped_past(store, moment).await?;
+            yaml += &format!("  upto: {{ time: \"{moment:.0}\" }}\n");
         }
-        CutOff::Majority => island.serves().await.map(drop)?,
+        Partitioned::Majority => partition.serves().await.map(drop)?,
     }
-    story.apply(&order).await?;
-    waits_for_word(story, store, was).await?;
+    test.apply(&yaml).await?;
+    check_waits_for_confirmation(test, store, was).await?;
     accept(store, &before.lost).await?;
-    let restored = ended_well(&ordered(story, "back", &order).await?)?;
+    let restored = expect_completed(&apply_restore(test, "back", &yaml).await?)?;
     create(client, "after").await?;
-    store.ready(3, READY_LIMIT).await?;
+    store.ready(3, READY_TIMEOUT).await?;
     let ledger = before.ledger.check(client).await;
     ledger.context("after the restore")?;
     let meanwhile = load.stop().await;
     let kept = meanwhile.check_until(client, restored.restored_to.0).await;
     kept.context("the load that ran when the members were partitioned")?;
     check_held(client, &before.held).await?;
-    offline::agrees(story, was, &restored).await?;
+    offline::check_same_state(test, was, &restored).await?;
     match who {
-        CutOff::Minority => island.serves_nobody().await,
-        CutOff::Majority => island.is_outlived(client).await,
+        Partitioned::Minority => partition.check_unavailable().await,
+        Partitioned::Majority => partition.check_fenced_off(client).await,
     }
 }
 
 /// The partitioned pods cannot be confirmed as stopped, so the restore must wait for `acceptUnconfirmed`.
-async fn waits_for_word(story: &Story, store: &Store, was: &Identity) -> Result<()> {
-    let restores: Api<TaskStoreRestore> = Api::namespaced(store.kube.clone(), &story.namespace);
+async fn check_waits_for_confirmation(
+    test: &TestContext,
+    store: &Store,
+    was: &Identity,
+) -> Result<()> {
+    let restores: Api<TaskStoreRestore> = Api::namespaced(store.kube.clone(), &test.namespace);
     let waits = |found: Option<&TaskStoreRestore>| {
         let status = found.and_then(|found| found.status.as_ref());
         let words = status.and_then(|status| status.message.as_deref());
         words.is_some_and(|words| words.contains("spec.recovery.acceptUnconfirmed"))
     };
     let waiting = await_condition(restores, "back", waits);
-    let found = timeout(READY_LIMIT, waiting).await;
+    let found = timeout(READY_TIMEOUT, waiting).await;
     found.context("the restore never waits for the user to accept the unconfirmed pods")??;
     let is = store.get().await?.status.and_then(|status| status.identity);
     ensure!(

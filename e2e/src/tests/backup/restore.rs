@@ -1,11 +1,11 @@
 //! Disaster recovery from an encrypted bucket, after everything else is lost under load. One cluster is restored to the
 //! last second, and another to an earlier log index.
 
-use super::s3::by_hand;
-use crate::cluster::local::{self, Buckets, Found};
-use crate::cluster::store::{KUBECTL_LIMIT, READY_LIMIT, Store};
+use super::s3::take_backup;
+use crate::cluster::local::{self, Buckets, Startup};
+use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store};
 use crate::cluster::{bucket, install};
-use crate::tests::Story;
+use crate::tests::TestContext;
 use crate::tests::recovery::quorum_loss::{check_held, create, hold};
 use crate::tests::support::fixtures::loaded;
 use crate::tests::support::load::{Ledger, Load};
@@ -31,29 +31,29 @@ pub const APART: Duration = Duration::from_millis(1_500);
 pub const EARLY: &str = "early";
 pub const LATE: &str = "late";
 
-pub async fn namespace_lost(story: Story) -> Result<()> {
-    let (store, load) = kept(&story).await?;
-    drilled(&store).await?;
-    let client = store.client().await?.with_deadline(READY_LIMIT);
+pub async fn namespace_lost(test: TestContext) -> Result<()> {
+    let (store, load) = with_backups(&test).await?;
+    await_restore_test(&store).await?;
+    let client = store.client().await?.with_deadline(READY_TIMEOUT);
     create(&client, EARLY).await?;
-    let (_, second) = by_hand(&store, "second").await?;
+    let (_, second) = take_backup(&store, "second").await?;
     create(&client, LATE).await?;
     let held = hold(&client).await?;
-    let was = shipped(&store, &client).await?;
-    load.goes_on(100).await?;
+    let was = await_shipped(&store, &client).await?;
+    load.await_creates(100).await?;
 
-    let delete = ["delete", "namespace", &story.namespace, KUBECTL_LIMIT];
-    story.cluster.kubectl(&delete).await?;
+    let delete = ["delete", "namespace", &test.namespace, KUBECTL_TIMEOUT];
+    test.cluster.kubectl(&delete).await?;
     let ledger = load.stop().await;
-    back(&story, "namespace_lost", &was, &ledger, &held).await?;
+    restore_and_check(&test, "namespace_lost", &was, &ledger, &held).await?;
 
-    replayed(&story, &was, &ledger, &second).await?;
-    refused(&story, &was).await
+    check_replay_matches_backup(&test, &was, &ledger, &second).await?;
+    check_missing_source_fails(&test, &was).await
 }
 
 /// Checks that the first backup plus the log reproduces the second backup exactly.
-async fn replayed(
-    story: &Story,
+async fn check_replay_matches_backup(
+    test: &TestContext,
     was: &Identity,
     ledger: &Ledger,
     second: &TaskStoreBackupStatus,
@@ -64,8 +64,8 @@ async fn replayed(
         backup: Some(backup),
         index: Some(end.index),
     };
-    let restored = restore(story, &source("first"), "earlier", "before", 1).await?;
-    let alone = restore(story, &source("second"), "alone", "alone", 1).await?;
+    let restored = restore(test, &source("first"), "earlier", "before", 1).await?;
+    let alone = restore(test, &source("second"), "alone", "alone", 1).await?;
     ensure!(
         restored.backup == "first"
             && alone.backup == "second"
@@ -73,109 +73,112 @@ async fn replayed(
             && (&restored.log_id, &restored.state_hash) == (&alone.log_id, &alone.state_hash),
         "the log leads to {restored:?}, and the backup to {alone:?}"
     );
-    let earlier = Store::open(&story.cluster, &story.namespace, "before").await?;
-    earlier.ready(1, READY_LIMIT).await?;
-    let client = earlier.client().await?.with_deadline(READY_LIMIT);
+    let earlier = Store::open(&test.cluster, &test.namespace, "before").await?;
+    earlier.ready(1, READY_TIMEOUT).await?;
+    let client = earlier.client().await?.with_deadline(READY_TIMEOUT);
     ledger.check_until(&client, restored.restored_to.0).await?;
     check_moment(&client, &"the second backup").await
 }
 
 /// The whole Kubernetes cluster is lost, and a new one is created next to the bucket.
-pub async fn kubernetes_lost(story: Story) -> Result<()> {
-    let (store, load) = kept(&story).await?;
-    by_hand(&store, "second").await?;
-    let client = store.client().await?.with_deadline(READY_LIMIT);
+pub async fn kubernetes_lost(test: TestContext) -> Result<()> {
+    let (store, load) = with_backups(&test).await?;
+    take_backup(&store, "second").await?;
+    let client = store.client().await?.with_deadline(READY_TIMEOUT);
     let held = hold(&client).await?;
-    let was = shipped(&store, &client).await?;
-    load.goes_on(100).await?;
+    let was = await_shipped(&store, &client).await?;
+    load.await_creates(100).await?;
 
-    local::down(Buckets::Stay).await?;
+    local::down(Buckets::Keep).await?;
     let ledger = load.stop().await;
     ensure!(
-        local::up().await? == Found::Made,
+        local::up().await? == Startup::Created,
         "the Kubernetes was not lost"
     );
-    install::from_checkout(&story.cluster).await?;
-    back(&story, "kubernetes_lost", &was, &ledger, &held).await
+    install::from_checkout(&test.cluster).await?;
+    restore_and_check(&test, "kubernetes_lost", &was, &ledger, &held).await
 }
 
 /// Creates a cluster under load, with a first backup and log shipping.
-pub async fn kept(story: &Story) -> Result<(Store, Load)> {
+pub async fn with_backups(test: &TestContext) -> Result<(Store, Load)> {
     bucket::make().await?;
-    bucket::secret(&story.cluster, &story.namespace).await?;
-    let (store, load) = loaded(story, 3).await?;
-    let policy = format!("{{\"backup\": {{\"destination\": {}}}}}", place(story)?);
+    bucket::secret(&test.cluster, &test.namespace).await?;
+    let (store, load) = loaded(test, 3).await?;
+    let policy = format!(
+        "{{\"backup\": {{\"destination\": {}}}}}",
+        destination(test)?
+    );
     store.patch(&policy).await?;
-    let (seconds, _) = by_hand(&store, "first").await?;
-    story.figures.add("backup_seconds", seconds);
-    is_seen_completed(story, "taskstorebackup/first").await?;
+    let (seconds, _) = take_backup(&store, "first").await?;
+    test.measurements.add("backup_seconds", seconds);
+    kubectl_wait_completed(test, "taskstorebackup/first").await?;
     Ok((store, load))
 }
 
 /// Waits until the bucket holds everything that was acknowledged until now. Returns the store's identity.
-pub async fn shipped(store: &Store, client: &TaskStoreClient) -> Result<Identity> {
+pub async fn await_shipped(store: &Store, client: &TaskStoreClient) -> Result<Identity> {
     tokio::time::sleep(APART).await;
     let now = Timestamp::now();
     tokio::time::sleep(APART).await;
     create(client, "last").await?;
-    shipped_past(store, now).await
+    await_shipped_past(store, now).await
 }
 
 /// Restores the store into a new namespace of the old name. The store must hold everything that was
 /// acknowledged until its last second.
-async fn back(
-    story: &Story,
+async fn restore_and_check(
+    test: &TestContext,
     name: &str,
     was: &Identity,
     ledger: &Ledger,
     held: &v1::ClaimedTask,
 ) -> Result<()> {
-    let create_namespace = ["create", "namespace", &story.namespace];
-    story.cluster.kubectl(&create_namespace).await?;
-    bucket::secret(&story.cluster, &story.namespace).await?;
+    let create_namespace = ["create", "namespace", &test.namespace];
+    test.cluster.kubectl(&create_namespace).await?;
+    bucket::secret(&test.cluster, &test.namespace).await?;
     let start = Instant::now();
     let all = Source {
         store: was,
         backup: None,
         index: None,
     };
-    let restored = restore(story, &all, "latest", "store", 3).await?;
+    let restored = restore(test, &all, "latest", "store", 3).await?;
     let created_ms = held.task.as_ref().map_or(0, |task| task.created_ms);
     ensure!(
         restored.restored_to.0.as_millisecond() >= created_ms as i64,
         "{restored:?} ends before {held:?}, which was shipped"
     );
     let seconds = start.elapsed().as_secs_f64();
-    let figure = format!("{name}_restored_to_serving_seconds");
-    story.figures.add(&figure, seconds);
-    let store = Store::open(&story.cluster, &story.namespace, "store").await?;
-    let found = store.ready(3, READY_LIMIT).await?;
+    let measurement = format!("{name}_restored_to_serving_seconds");
+    test.measurements.add(&measurement, seconds);
+    let store = Store::open(&test.cluster, &test.namespace, "store").await?;
+    let found = store.ready(3, READY_TIMEOUT).await?;
     let seconds = start.elapsed().as_secs_f64();
-    let figure = format!("{name}_restored_to_whole_seconds");
-    story.figures.add(&figure, seconds);
+    let measurement = format!("{name}_restored_to_whole_seconds");
+    test.measurements.add(&measurement, seconds);
     let status = found.status.context("no status")?;
     let is = status.identity.context("no identity")?;
     ensure!(
         is.incarnation > was.incarnation && is.cluster_id != was.cluster_id,
         "{is:?} is restored from {was:?}"
     );
-    let client = store.client().await?.with_deadline(READY_LIMIT);
-    check_until(story, name, ledger, &client, &restored).await?;
+    let client = store.client().await?.with_deadline(READY_TIMEOUT);
+    check_until(test, name, ledger, &client, &restored).await?;
     check_held(&client, held).await?;
-    offline::agrees(story, was, &restored).await?;
-    offline::compares(story, was).await?;
+    offline::check_same_state(test, was, &restored).await?;
+    offline::check_log_replay(test, was).await?;
     let after = Load::start(&store, "after").await?;
-    after.goes_on(50).await?;
+    after.await_creates(50).await?;
     // The restored cluster backs up into its own directory.
-    let (_, backup) = by_hand(&store, "after").await?;
-    offline::restores(story, "after", &backup).await?;
+    let (_, backup) = take_backup(&store, "after").await?;
+    offline::restores(test, "after", &backup).await?;
     after.finish().await.map(drop)
 }
 
 /// Checks what was acknowledged before the end of the shipped log, and records how many seconds of work are
 /// lost.
 pub async fn check_until(
-    story: &Story,
+    test: &TestContext,
     name: &str,
     ledger: &Ledger,
     client: &TaskStoreClient,
@@ -184,15 +187,16 @@ pub async fn check_until(
     let end = restored.restored_to.0;
     let last = ledger.last_created().context("nothing was created")?;
     let seconds = last.duration_since(end).as_secs_f64().max(0.0);
-    story.figures.add(&format!("{name}_loses_seconds"), seconds);
+    test.measurements
+        .add(&format!("{name}_loses_seconds"), seconds);
     let checked = ledger.check_until(client, end).await;
     checked.context("after the restore")
 }
 
 /// Returns the backup destination as JSON, which is also YAML.
-pub fn place(story: &Story) -> Result<String> {
+pub fn destination(test: &TestContext) -> Result<String> {
     let place = serde_json::json!({
-        "url": bucket::url(&story.namespace),
+        "url": bucket::url(&test.namespace),
         "endpoint": bucket::endpoint(),
         "pathStyle": true,
         "caBundle": bucket::ca_pem()?,
@@ -203,21 +207,20 @@ pub fn place(story: &Story) -> Result<String> {
 }
 
 /// Uses `kubectl wait`, as a user would.
-async fn is_seen_completed(story: &Story, what: &str) -> Result<()> {
+async fn kubectl_wait_completed(test: &TestContext, what: &str) -> Result<()> {
     let completed = "--for=jsonpath={.status.phase}=Completed";
-    story
-        .kubectl(&["wait", what, completed, KUBECTL_LIMIT])
+    test.kubectl(&["wait", what, completed, KUBECTL_TIMEOUT])
         .await
         .map(drop)
 }
 
-pub async fn drilled(store: &Store) -> Result<()> {
+pub async fn await_restore_test(store: &Store) -> Result<()> {
     let passed = |cluster: &TaskStoreCluster| {
         let conditions = cluster.status.as_ref().map(|status| &status.conditions);
         conditions.is_some_and(|all| is_true(all, ConditionType::BackupVerified))
     };
     let found = store
-        .until("a restore test passes", READY_LIMIT, passed)
+        .until("a restore test passes", READY_TIMEOUT, passed)
         .await?;
     let backup = found.status.and_then(|status| status.backup);
     let drill = backup
@@ -237,7 +240,7 @@ pub async fn drilled(store: &Store) -> Result<()> {
         &drill,
         |pod: Option<&k8s_openapi::api::core::v1::Pod>| pod.is_none(),
     );
-    timeout(READY_LIMIT, gone)
+    timeout(READY_TIMEOUT, gone)
         .await
         .context("the restore test's pod was not deleted")??;
     Ok(())
@@ -245,7 +248,7 @@ pub async fn drilled(store: &Store) -> Result<()> {
 
 /// Waits until the restore window extends past the second of `moment`. Reaching that second is not enough, because a
 /// backup taken within it would. Returns the cluster's identity.
-pub async fn shipped_past(store: &Store, moment: Timestamp) -> Result<Identity> {
+pub async fn await_shipped_past(store: &Store, moment: Timestamp) -> Result<Identity> {
     let is_past = |cluster: &TaskStoreCluster| {
         let backup = cluster
             .status
@@ -255,7 +258,7 @@ pub async fn shipped_past(store: &Store, moment: Timestamp) -> Result<Identity> 
         to.is_some_and(|to| to.0.as_second() > moment.as_second())
     };
     let found = store
-        .until("the log is shipped", READY_LIMIT, is_past)
+        .until("the log is shipped", READY_TIMEOUT, is_past)
         .await?;
     found
         .status
@@ -271,8 +274,8 @@ struct Source<'a> {
     index: Option<u64>,
 }
 
-fn order(
-    story: &Story,
+fn restore_manifest(
+    test: &TestContext,
     source: &Source<'_>,
     name: &str,
     cluster: &str,
@@ -285,7 +288,7 @@ fn order(
     } = source;
     let backup = backup.map_or(String::new(), |name| format!("backup: {name}"));
     let index = index.map_or(String::new(), |index| format!("index: {index}"));
-    let place = place(story)?;
+    let place = destination(test)?;
     Ok(format!(
         "apiVersion: taskstore.dev/v1alpha1
 kind: TaskStoreRestore
@@ -310,16 +313,20 @@ spec:
 }
 
 /// Applies a TaskStoreRestore, and returns its final status.
-pub async fn ordered(story: &Story, name: &str, order: &str) -> Result<TaskStoreRestoreStatus> {
-    story.apply(order).await?;
+pub async fn apply_restore(
+    test: &TestContext,
+    name: &str,
+    yaml: &str,
+) -> Result<TaskStoreRestoreStatus> {
+    test.apply(yaml).await?;
     let restores: Api<TaskStoreRestore> =
-        Api::namespaced(story.cluster.client().await?, &story.namespace);
+        Api::namespaced(test.cluster.client().await?, &test.namespace);
     let is_over = |found: Option<&TaskStoreRestore>| {
         let status = found.and_then(|found| found.status.as_ref());
         status.is_some_and(|status| status.phase.is_final())
     };
     let ended = timeout(
-        READY_LIMIT,
+        READY_TIMEOUT,
         await_condition(restores.clone(), name, is_over),
     )
     .await;
@@ -336,20 +343,20 @@ pub async fn ordered(story: &Story, name: &str, order: &str) -> Result<TaskStore
 }
 
 async fn restore(
-    story: &Story,
+    test: &TestContext,
     source: &Source<'_>,
     name: &str,
     cluster: &str,
     replicas: u32,
 ) -> Result<Restored> {
-    let order = order(story, source, name, cluster, replicas)?;
-    let restored = ended_well(&ordered(story, name, &order).await?)?;
-    is_seen_completed(story, &format!("taskstorerestore/{name}")).await?;
+    let yaml = restore_manifest(test, source, name, cluster, replicas)?;
+    let restored = expect_completed(&apply_restore(test, name, &yaml).await?)?;
+    kubectl_wait_completed(test, &format!("taskstorerestore/{name}")).await?;
     Ok(restored)
 }
 
 /// Returns what a completed restore has restored.
-pub fn ended_well(status: &TaskStoreRestoreStatus) -> Result<Restored> {
+pub fn expect_completed(status: &TaskStoreRestoreStatus) -> Result<Restored> {
     let restored = status.restored.clone();
     restored
         .filter(|_| status.phase == RestorePhase::Completed)
@@ -378,7 +385,7 @@ async fn waiting(client: &TaskStoreClient, queue: &str) -> Result<u64> {
 
 /// A restore from a source that is not in the bucket must fail with a clear message, and must not start an empty
 /// cluster.
-async fn refused(story: &Story, of: &Identity) -> Result<()> {
+async fn check_missing_source_fails(test: &TestContext, of: &Identity) -> Result<()> {
     let other = Identity {
         incarnation: of.incarnation + 5,
         ..of.clone()
@@ -388,14 +395,14 @@ async fn refused(story: &Story, of: &Identity) -> Result<()> {
         backup: None,
         index: None,
     };
-    let order = order(story, &source, "wrong", "wrong", 1)?;
-    let status = ordered(story, "wrong", &order).await?;
+    let yaml = restore_manifest(test, &source, "wrong", "wrong", 1)?;
+    let status = apply_restore(test, "wrong", &yaml).await?;
     let message = status.message.clone().unwrap_or_default();
     ensure!(
         status.phase == RestorePhase::Failed && message.contains("a backup in s3://"),
         "the restore ended as {status:?}"
     );
-    let wrong = Store::open(&story.cluster, &story.namespace, "wrong").await?;
+    let wrong = Store::open(&test.cluster, &test.namespace, "wrong").await?;
     let status = wrong.get().await?.status.context("no status")?;
     ensure!(
         !is_true(&status.conditions, ConditionType::Ready),

@@ -2,8 +2,8 @@
 //! schedule, log shipping and retention.
 
 use crate::cluster::bucket;
-use crate::cluster::store::{READY_LIMIT, Store, says};
-use crate::tests::Story;
+use crate::cluster::store::{READY_TIMEOUT, Store, has_reason};
+use crate::tests::TestContext;
 use crate::tests::support::fixtures::loaded;
 use anyhow::{Context, Result, ensure};
 use crds::backup::{BackupPhase, TaskStoreBackupSpec};
@@ -22,11 +22,11 @@ use taskstore_api::v1;
 use tokio::time::timeout;
 
 /// Events are written in the background, so the test has to ask again.
-const ASK_AGAIN: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-pub async fn backed_up(story: Story) -> Result<()> {
+pub async fn under_load(test: TestContext) -> Result<()> {
     bucket::make().await?;
-    bucket::secret(&story.cluster, &story.namespace).await?;
+    bucket::secret(&test.cluster, &test.namespace).await?;
     let wrong = [
         "create",
         "secret",
@@ -35,18 +35,18 @@ pub async fn backed_up(story: Story) -> Result<()> {
         "--from-literal=AWS_ACCESS_KEY_ID=taskstore-local",
         "--from-literal=AWS_SECRET_ACCESS_KEY=wrong",
     ];
-    story.kubectl(&wrong).await?;
-    let (store, load) = loaded(&story, 3).await?;
-    let folder = bucket::folder().join(&story.namespace);
+    test.kubectl(&wrong).await?;
+    let (store, load) = loaded(&test, 3).await?;
+    let dir = bucket::dir().join(&test.namespace);
 
-    refused_with_wrong_keys(&store).await?;
-    ensure!(!folder.exists(), "a check with wrong keys left something");
+    check_wrong_credentials_rejected(&store).await?;
+    ensure!(!dir.exists(), "a check with wrong keys left something");
     let start = Instant::now();
     let right = json!({"destination": {"credentials": {"name": bucket::SECRET}}});
     store.patch(&json!({ "backup": right }).to_string()).await?;
     store
-        .until("the destination is accepted", READY_LIMIT, |cluster| {
-            says(
+        .until("the destination is accepted", READY_TIMEOUT, |cluster| {
+            has_reason(
                 cluster,
                 ConditionType::BackupReady,
                 Reason::DestinationAccepted,
@@ -54,28 +54,28 @@ pub async fn backed_up(story: Story) -> Result<()> {
         })
         .await?;
     let seconds = start.elapsed().as_secs_f64();
-    story.figures.add("backup_accepted_seconds", seconds);
-    store.healed(3, READY_LIMIT).await?;
+    test.measurements.add("backup_accepted_seconds", seconds);
+    store.healed(3, READY_TIMEOUT).await?;
 
-    let (seconds, made) = by_hand(&store, "by-hand").await?;
-    story.figures.add("backup_by_hand_seconds", seconds);
+    let (seconds, made) = take_backup(&store, "by-hand").await?;
+    test.measurements.add("backup_by_hand_seconds", seconds);
     applied_again(&store, "by-hand", &made).await?;
-    is_told(&store, "CompleteBackup", "by-hand").await?;
+    await_event(&store, "CompleteBackup", "by-hand").await?;
     member_dies(&store).await?;
-    load.goes_on(50).await?;
-    schedule_and_retention(&store, &folder).await?;
+    load.await_creates(50).await?;
+    schedule_and_retention(&store, &dir).await?;
     store.patch(r#"{"backup": null}"#).await?;
     store
-        .until("log shipping ends", READY_LIMIT, |cluster| {
+        .until("log shipping ends", READY_TIMEOUT, |cluster| {
             let status = cluster.status.as_ref();
             status.is_some_and(|status| status.backup.is_none())
         })
         .await?;
-    fs::remove_dir_all(&folder).with_context(|| format!("remove {}", folder.display()))?;
+    fs::remove_dir_all(&dir).with_context(|| format!("remove {}", dir.display()))?;
     load.finish().await.map(drop)
 }
 
-async fn refused_with_wrong_keys(store: &Store) -> Result<()> {
+async fn check_wrong_credentials_rejected(store: &Store) -> Result<()> {
     let backup = json!({
         "destination": {
             "url": bucket::url(&store.namespace),
@@ -89,8 +89,8 @@ async fn refused_with_wrong_keys(store: &Store) -> Result<()> {
         .patch(&json!({ "backup": backup }).to_string())
         .await?;
     let cluster = store
-        .until("the destination is refused", READY_LIMIT, |cluster| {
-            says(
+        .until("the destination is refused", READY_TIMEOUT, |cluster| {
+            has_reason(
                 cluster,
                 ConditionType::BackupReady,
                 Reason::DestinationRefused,
@@ -98,12 +98,12 @@ async fn refused_with_wrong_keys(store: &Store) -> Result<()> {
         })
         .await?;
     let conditions = cluster.status.unwrap_or_default().conditions;
-    let said =
+    let reported =
         get(&conditions, ConditionType::BackupReady).context("the condition was just there")?;
     ensure!(
-        said.message.contains("credentials are not accepted"),
+        reported.message.contains("credentials are not accepted"),
         "the keys are not named: {}",
-        said.message
+        reported.message
     );
     Ok(())
 }
@@ -133,7 +133,7 @@ async fn until(
         let status = found.and_then(|found| found.status.as_ref());
         status.is_some_and(|status| met(status) || status.phase == BackupPhase::Failed)
     };
-    let wait = timeout(READY_LIMIT, await_condition(backups(store), name, met)).await;
+    let wait = timeout(READY_TIMEOUT, await_condition(backups(store), name, met)).await;
     let Ok(found) = wait else {
         let status = backups(store).get(name).await?.status;
         anyhow::bail!("the backup {name} stays {status:?}");
@@ -152,7 +152,7 @@ async fn completed(store: &Store, name: &str) -> Result<TaskStoreBackupStatus> {
 }
 
 /// Makes a backup and checks its status. Returns how many seconds it took, and the status.
-pub async fn by_hand(store: &Store, name: &str) -> Result<(f64, TaskStoreBackupStatus)> {
+pub async fn take_backup(store: &Store, name: &str) -> Result<(f64, TaskStoreBackupStatus)> {
     let start = Instant::now();
     create(store, name).await?;
     let status = completed(store, name).await?;
@@ -186,20 +186,20 @@ async fn applied_again(store: &Store, name: &str, made: &TaskStoreBackupStatus) 
 }
 
 /// Waits for an Event of the cluster about this backup, as `kubectl describe` shows it.
-async fn is_told(store: &Store, reason: &str, backup: &str) -> Result<()> {
+async fn await_event(store: &Store, reason: &str, backup: &str) -> Result<()> {
     let events: Api<Event> = Api::namespaced(store.kube.clone(), &store.namespace);
     let is_it = |event: &Event| {
-        let (said, note) = (event.reason.as_deref(), event.note.as_deref());
-        said == Some(reason) && note.is_some_and(|note| note.contains(backup))
+        let (reported, note) = (event.reason.as_deref(), event.note.as_deref());
+        reported == Some(reason) && note.is_some_and(|note| note.contains(backup))
     };
-    let told = async {
+    let outcome = async {
         while !events.list(&ListParams::default()).await?.iter().any(is_it) {
-            tokio::time::sleep(ASK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     };
-    let told = timeout(READY_LIMIT, told).await;
-    told.with_context(|| format!("no Event with the reason {reason} names {backup}"))?
+    let outcome = timeout(READY_TIMEOUT, outcome).await;
+    outcome.with_context(|| format!("no Event with the reason {reason} names {backup}"))?
 }
 
 /// Throttles a backup and kills its member midway. Another member must complete it.
@@ -221,7 +221,7 @@ async fn member_dies(store: &Store) -> Result<()> {
         status.member.is_some_and(|other| other != member),
         "{member} was killed while it wrote the backup, whose status is {status:?}"
     );
-    store.healed(3, READY_LIMIT).await.map(drop)
+    store.healed(3, READY_TIMEOUT).await.map(drop)
 }
 
 /// Creates a task that makes a backup take at least 16 seconds at the lowest rate.
@@ -238,25 +238,25 @@ async fn create_large(store: &Store) -> Result<()> {
         queue: "large".to_owned(),
         task: Some(task),
     };
-    let client = store.client().await?.with_deadline(READY_LIMIT);
+    let client = store.client().await?.with_deadline(READY_TIMEOUT);
     client.create(create).await.context("create")?;
     Ok(())
 }
 
 /// Schedules a backup every minute with a retention of two. The backup that a restore test verified must be kept too,
 /// and log shipping must continue.
-async fn schedule_and_retention(store: &Store, folder: &std::path::Path) -> Result<()> {
-    let drilled = |cluster: &TaskStoreCluster| {
+async fn schedule_and_retention(store: &Store, dir: &std::path::Path) -> Result<()> {
+    let tested_backup = |cluster: &TaskStoreCluster| {
         let backup = cluster.status.as_ref()?.backup.as_ref()?;
         let restored = backup.last_drill.as_ref()?.restorable.as_ref()?;
         Some(restored.backup.clone())
     };
-    let is_drilled = |cluster: &TaskStoreCluster| drilled(cluster).is_some();
+    let is_tested = |cluster: &TaskStoreCluster| tested_backup(cluster).is_some();
     let cluster = store
-        .until("a restore test has passed", READY_LIMIT, is_drilled)
+        .until("a restore test has passed", READY_TIMEOUT, is_tested)
         .await?;
-    let proven = drilled(&cluster).context("it was just there")?;
-    let old = match proven.as_str() {
+    let verified = tested_backup(&cluster).context("it was just there")?;
+    let old = match verified.as_str() {
         "by-hand" => "in-trouble",
         _ => "by-hand",
     };
@@ -265,29 +265,29 @@ async fn schedule_and_retention(store: &Store, folder: &std::path::Path) -> Resu
         let identity = status.identity.context("the cluster has an identity")?;
         let incarnation = identity.incarnation.to_string();
         let lineage: PathBuf = [&identity.cluster_id, &incarnation].iter().collect();
-        (folder.join(lineage), status.backup.unwrap_or_default())
+        (dir.join(lineage), status.backup.unwrap_or_default())
     };
-    let folder_of = |name: &str| lineage.join("backups").join(name);
+    let backup_dir = |name: &str| lineage.join("backups").join(name);
     ensure!(
-        folder_of(old).join("manifest.json").exists(),
+        backup_dir(old).join("manifest.json").exists(),
         "{old} is not in the bucket"
     );
     let each_minute = r#"{"backup": {"schedule": "* * * * *", "keep": {"count": 2}}}"#;
     store.patch(each_minute).await?;
     let gone = |found: Option<&TaskStoreBackup>| found.is_none();
-    timeout(READY_LIMIT, await_condition(backups(store), old, gone))
+    timeout(READY_TIMEOUT, await_condition(backups(store), old, gone))
         .await
         .with_context(|| format!("{old} was never deleted"))??;
     ensure!(
-        !folder_of(old).exists(),
+        !backup_dir(old).exists(),
         "{old} is in the bucket, and its object is gone"
     );
     ensure!(
-        folder_of(&proven).join("manifest.json").exists(),
-        "{proven}, which the last restore test used, is gone"
+        backup_dir(&verified).join("manifest.json").exists(),
+        "{verified}, which the last restore test used, is gone"
     );
     let cluster = store
-        .until("the restore window advances", READY_LIMIT, |cluster| {
+        .until("the restore window advances", READY_TIMEOUT, |cluster| {
             let status = cluster
                 .status
                 .as_ref()

@@ -1,10 +1,10 @@
 //! Backups to a volume that all members mount. The first backup starts by itself and passes a restore test. A second
 //! cluster is then restored from it while the first keeps running.
 
-use super::restore::{drilled, ended_well, ordered, shipped};
+use super::restore::{apply_restore, await_restore_test, await_shipped, expect_completed};
 use crate::cluster::local::layout::volumes;
-use crate::cluster::store::{READY_LIMIT, Store};
-use crate::tests::Story;
+use crate::cluster::store::{READY_TIMEOUT, Store};
+use crate::tests::TestContext;
 use crate::tests::support::fixtures::loaded;
 use anyhow::{Context, Result, ensure};
 use std::os::unix::fs::{PermissionsExt, chown};
@@ -12,11 +12,11 @@ use std::path::Path;
 
 /// The group of the members' processes, as documented in the CRD.
 const GROUP: u32 = 65_532;
-const PLACE: &str = r#"{"url": "file:///backups/team", "volumeClaim": {"name": "backups"}}"#;
+const DESTINATION: &str = r#"{"url": "file:///backups/team", "volumeClaim": {"name": "backups"}}"#;
 
-pub async fn on_a_volume(story: Story) -> Result<()> {
-    let name = &story.namespace;
-    let told = copied(&story, &volumes().join(name)).await;
+pub async fn on_a_volume(test: TestContext) -> Result<()> {
+    let name = &test.namespace;
+    let outcome = restore_copy(&test, &volumes().join(name)).await;
     let delete = [
         "delete",
         "persistentvolume",
@@ -24,34 +24,34 @@ pub async fn on_a_volume(story: Story) -> Result<()> {
         "--wait=false",
         "--ignore-not-found",
     ];
-    story.cluster.kubectl(&delete).await?;
-    told
+    test.cluster.kubectl(&delete).await?;
+    outcome
 }
 
-async fn copied(story: &Story, folder: &Path) -> Result<()> {
-    let (store, load) = loaded(story, 3).await?;
-    shared(story, folder).await?;
-    let backup = format!(r#"{{"backup": {{"destination": {PLACE}}}}}"#);
+async fn restore_copy(test: &TestContext, dir: &Path) -> Result<()> {
+    let (store, load) = loaded(test, 3).await?;
+    create_shared_volume(test, dir).await?;
+    let backup = format!(r#"{{"backup": {{"destination": {DESTINATION}}}}}"#);
     store.patch(&backup).await?;
-    store.healed(3, READY_LIMIT).await?;
-    drilled(&store).await?;
+    store.healed(3, READY_TIMEOUT).await?;
+    await_restore_test(&store).await?;
     let ledger = load.finish().await?;
-    let client = store.client().await?.with_deadline(READY_LIMIT);
-    let was = shipped(&store, &client).await?;
+    let client = store.client().await?.with_deadline(READY_TIMEOUT);
+    let was = await_shipped(&store, &client).await?;
     ensure!(
-        folder.join("team").join(&was.cluster_id).exists(),
+        dir.join("team").join(&was.cluster_id).exists(),
         "nothing is on the volume"
     );
     let status = store.get().await?.status.and_then(|status| status.backup);
-    let proven = status.and_then(|status| status.last_verified_backup);
-    let proven = proven.context("no backup was verified")?;
+    let verified = status.and_then(|status| status.last_verified_backup);
+    let verified = verified.context("no backup was verified")?;
 
-    let order = format!(
+    let yaml = format!(
         "apiVersion: taskstore.dev/v1alpha1
 kind: TaskStoreRestore
 metadata: {{ name: copy }}
 spec:
-  source: {{ backup: {proven} }}
+  source: {{ backup: {verified} }}
   cluster:
     name: copy
     spec:
@@ -60,19 +60,19 @@ spec:
       resources: {{ requests: {{ cpu: 20m, memory: 64Mi }} }}
 "
     );
-    ended_well(&ordered(story, "copy", &order).await?)?;
-    let copy = Store::open(&story.cluster, &story.namespace, "copy").await?;
-    copy.ready(1, READY_LIMIT).await?;
-    let client = copy.client().await?.with_deadline(READY_LIMIT);
+    expect_completed(&apply_restore(test, "copy", &yaml).await?)?;
+    let copy = Store::open(&test.cluster, &test.namespace, "copy").await?;
+    copy.ready(1, READY_TIMEOUT).await?;
+    let client = copy.client().await?.with_deadline(READY_TIMEOUT);
     ledger.check(&client).await.context("in the copy")
 }
 
 /// Creates a volume that every node can mount, like one from a file server.
-async fn shared(story: &Story, folder: &Path) -> Result<()> {
-    std::fs::create_dir_all(folder)?;
-    chown(folder, None, Some(GROUP))?;
-    std::fs::set_permissions(folder, std::fs::Permissions::from_mode(0o770))?;
-    let (name, path) = (&story.namespace, folder.display());
+async fn create_shared_volume(test: &TestContext, dir: &Path) -> Result<()> {
+    std::fs::create_dir_all(dir)?;
+    chown(dir, None, Some(GROUP))?;
+    std::fs::set_permissions(dir, std::fs::Permissions::from_mode(0o770))?;
+    let (name, path) = (&test.namespace, dir.display());
     let volume = format!(
         "apiVersion: v1
 kind: PersistentVolume
@@ -94,5 +94,5 @@ spec:
   volumeName: {name}
 "
     );
-    story.apply(&volume).await.map(drop)
+    test.apply(&volume).await.map(drop)
 }

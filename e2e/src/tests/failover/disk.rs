@@ -1,8 +1,8 @@
 //! One member's disk fills up. The store rejects new tasks, completes existing ones, and resumes when there is space.
 
 use crate::cluster::local;
-use crate::cluster::store::{READY_LIMIT, Store};
-use crate::tests::Story;
+use crate::cluster::store::{READY_TIMEOUT, Store};
+use crate::tests::TestContext;
 use crate::tests::support::fixtures::on_class;
 use crate::tests::support::load::Load;
 use anyhow::{Context, Result, bail, ensure};
@@ -20,14 +20,12 @@ const TASKS: u32 = 20;
 /// A lease outlasts the test, so that none expires.
 const LEASE_MS: u64 = 600_000;
 const REASON: &str = "DISK_HIGH_WATER";
-const ASK_AGAIN: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-pub async fn full_on_one_member(story: Story) -> Result<()> {
-    let store = Store::open(&story.cluster, &story.namespace, "store").await?;
-    story
-        .apply(&on_class(&store.name, 3, "local-sized"))
-        .await?;
-    store.ready(3, READY_LIMIT).await?;
+pub async fn full_on_one_member(test: TestContext) -> Result<()> {
+    let store = Store::open(&test.cluster, &test.namespace, "store").await?;
+    test.apply(&on_class(&store.name, 3, "local-sized")).await?;
+    store.ready(3, READY_TIMEOUT).await?;
     let client = store.client().await?;
     for number in 0..TASKS {
         create(&client, &number.to_string())
@@ -64,7 +62,7 @@ pub async fn full_on_one_member(story: Story) -> Result<()> {
     .await;
     refused.context("creates were never rejected")?;
     let seconds = start.elapsed().as_secs_f64();
-    story.figures.add("full_disk_noticed_seconds", seconds);
+    test.measurements.add("full_disk_noticed_seconds", seconds);
     for claimed in claimed {
         let id = claimed.task.context("a claim without its task")?.id;
         let complete = v1::CompleteRequest {
@@ -96,7 +94,7 @@ pub async fn full_on_one_member(story: Story) -> Result<()> {
     .await;
     taken.context("creates are still rejected")?;
     let seconds = start.elapsed().as_secs_f64();
-    story.figures.add("free_disk_noticed_seconds", seconds);
+    test.measurements.add("free_disk_noticed_seconds", seconds);
     let request = v1::QueueStatsRequest {
         namespace: NAMESPACE.to_owned(),
         queue: QUEUE.to_owned(),
@@ -109,9 +107,9 @@ pub async fn full_on_one_member(story: Story) -> Result<()> {
         done == u64::from(TASKS) && waiting == taken,
         "{done} of {TASKS} tasks are completed, {waiting} of {taken} wait"
     );
-    store.healed(3, READY_LIMIT).await?;
+    store.healed(3, READY_TIMEOUT).await?;
     let load = Load::start(&store, "load").await?;
-    load.goes_on(50).await?;
+    load.await_creates(50).await?;
     load.finish().await.map(drop)
 }
 
@@ -132,8 +130,11 @@ async fn create(client: &TaskStoreClient, id: &str) -> Result<v1::CreateResponse
 async fn until<F: Future<Output = Result<bool>>>(met: impl Fn() -> F) -> Result<()> {
     let start = Instant::now();
     while !met().await? {
-        ensure!(start.elapsed() < READY_LIMIT, "not within {READY_LIMIT:?}");
-        tokio::time::sleep(ASK_AGAIN).await;
+        ensure!(
+            start.elapsed() < READY_TIMEOUT,
+            "not within {READY_TIMEOUT:?}"
+        );
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }

@@ -1,8 +1,8 @@
 //! Node drains under load: each node in turn, during membership changes and rollouts, and on a node with two voters.
 
-use super::replace::{impatient, lose_volume};
-use crate::cluster::store::{KUBECTL_LIMIT, READY_LIMIT, Store, says};
-use crate::tests::Story;
+use super::replace::{loaded_with_fast_replacement, lose_volume};
+use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store, has_reason};
+use crate::tests::TestContext;
 use crate::tests::support::availability::always_quorate;
 use crate::tests::support::fixtures::loaded;
 use crate::tests::support::history::History;
@@ -19,18 +19,17 @@ const TOO_MANY_REQUESTS: u16 = 429;
 /// With this many nodes, two of five members share one.
 const NODES: usize = 4;
 
-pub async fn all_nodes(story: Story) -> Result<()> {
-    let (store, load) = loaded(&story, 3).await?;
+pub async fn all_nodes(test: TestContext) -> Result<()> {
+    let (store, load) = loaded(&test, 3).await?;
     let selector = members_only(&store).await?;
     let history = History::start(&store).await?;
-    leader_leaves(&story, &store, &load).await?;
-    for node in &schedulable(&story).await? {
+    leader_leaves(&test, &store, &load).await?;
+    for node in &schedulable(&test).await? {
         load.take_gap_ms();
-        let seconds = drain(&story, node, &selector).await?;
-        store.healed(3, READY_LIMIT).await?;
-        story.figures.add("node_drain_seconds", seconds);
-        story
-            .figures
+        let seconds = drain(&test, node, &selector).await?;
+        store.healed(3, READY_TIMEOUT).await?;
+        test.measurements.add("node_drain_seconds", seconds);
+        test.measurements
             .add("node_drain_write_gap_ms", load.take_gap_ms());
     }
     always_quorate(&history)?;
@@ -38,13 +37,13 @@ pub async fn all_nodes(story: Story) -> Result<()> {
 }
 
 /// Checks that the leader transfers leadership as soon as its node is cordoned, before any eviction.
-async fn leader_leaves(story: &Story, store: &Store, load: &Load) -> Result<()> {
+async fn leader_leaves(test: &TestContext, store: &Store, load: &Load) -> Result<()> {
     let leader = store.leader().await?;
     let node = store.pods_api().get(&leader).await?.spec;
     let node = node.and_then(|spec| spec.node_name);
     let node = node.context("a leader runs on a node")?;
     load.take_gap_ms();
-    story.cluster.kubectl(&["cordon", &node]).await?;
+    test.cluster.kubectl(&["cordon", &node]).await?;
     let has_left = |cluster: &TaskStoreCluster| {
         let leads = cluster
             .status
@@ -53,30 +52,30 @@ async fn leader_leaves(story: &Story, store: &Store, load: &Load) -> Result<()> 
         leads.is_some_and(|now| *now != leader)
     };
     let left = store
-        .until("the leader hands over", READY_LIMIT, has_left)
+        .until("the leader transfers leadership", READY_TIMEOUT, has_left)
         .await;
-    story.cluster.kubectl(&["uncordon", &node]).await?;
+    test.cluster.kubectl(&["uncordon", &node]).await?;
     left?;
-    load.goes_on(50).await?;
+    load.await_creates(50).await?;
     let gap = load.take_gap_ms();
-    story.figures.add("cordoned_leader_write_gap_ms", gap);
+    test.measurements.add("cordoned_leader_write_gap_ms", gap);
     Ok(())
 }
 
 /// Drains all nodes during a scale-out from one member. Writes stall while that member's node is drained.
-pub async fn in_scale(story: Story) -> Result<()> {
-    let (store, load) = loaded(&story, 1).await?;
+pub async fn in_scale(test: TestContext) -> Result<()> {
+    let (store, load) = loaded(&test, 1).await?;
     store.patch(r#"{"replicas": 3}"#).await?;
-    drained_in(&story, &store, &load, OperationKind::ScaleOut).await?;
+    drained_in(&test, &store, &load, OperationKind::ScaleOut).await?;
     load.finish().await.map(drop)
 }
 
 /// Drains all nodes while a changed spec is being rolled out.
-pub async fn in_rollout(story: Story) -> Result<()> {
-    let (store, load) = loaded(&story, 3).await?;
+pub async fn in_rollout(test: TestContext) -> Result<()> {
+    let (store, load) = loaded(&test, 3).await?;
     let change = r#"{"resources": {"requests": {"cpu": "30m", "memory": "64Mi"}}}"#;
     store.patch(change).await?;
-    drained_in(&story, &store, &load, OperationKind::Rollout).await?;
+    drained_in(&test, &store, &load, OperationKind::Rollout).await?;
     for pod in store.pods().await? {
         let container = pod.spec.and_then(|spec| spec.containers.into_iter().next());
         let resources = container.and_then(|container| container.resources);
@@ -87,10 +86,10 @@ pub async fn in_rollout(story: Story) -> Result<()> {
 }
 
 /// Drains all nodes while a member that has lost its volume is being replaced.
-pub async fn in_replacement(story: Story) -> Result<()> {
-    let (store, load) = impatient(&story).await?;
+pub async fn in_replacement(test: TestContext) -> Result<()> {
+    let (store, load) = loaded_with_fast_replacement(&test).await?;
     let lost = lose_volume(&store).await?;
-    drained_in(&story, &store, &load, OperationKind::Replace).await?;
+    drained_in(&test, &store, &load, OperationKind::Replace).await?;
     let status = store.get().await?.status.context("no status")?;
     ensure!(
         status.members.iter().all(|member| member.id != lost.id),
@@ -103,25 +102,30 @@ pub async fn in_replacement(story: Story) -> Result<()> {
 }
 
 /// Waits for the operation to start, then drains each node in turn. The cluster must end up healthy.
-async fn drained_in(story: &Story, store: &Store, load: &Load, kind: OperationKind) -> Result<()> {
+async fn drained_in(
+    test: &TestContext,
+    store: &Store,
+    load: &Load,
+    kind: OperationKind,
+) -> Result<()> {
     let is_in_flight = |cluster: &TaskStoreCluster| {
         let status = cluster.status.as_ref();
         let operation = status.and_then(|status| status.operation.as_ref());
         operation.is_some_and(|operation| operation.job.kind() == kind)
     };
     let what = format!("{kind:?} is in flight");
-    store.until(&what, READY_LIMIT, is_in_flight).await?;
+    store.until(&what, READY_TIMEOUT, is_in_flight).await?;
     load.take_gap_ms();
     let selector = members_only(store).await?;
     let history = History::start(store).await?;
-    for node in &schedulable(story).await? {
-        drain(story, node, &selector).await?;
+    for node in &schedulable(test).await? {
+        drain(test, node, &selector).await?;
     }
-    store.healed(3, READY_LIMIT).await?;
+    store.healed(3, READY_TIMEOUT).await?;
     always_quorate(&history)?;
-    load.goes_on(50).await?;
-    let figure = format!("drains_in_{kind:?}_write_gap_ms").to_lowercase();
-    story.figures.add(&figure, load.take_gap_ms());
+    load.await_creates(50).await?;
+    let measurement = format!("drains_in_{kind:?}_write_gap_ms").to_lowercase();
+    test.measurements.add(&measurement, load.take_gap_ms());
     Ok(())
 }
 
@@ -133,19 +137,19 @@ async fn members_only(store: &Store) -> Result<String> {
 }
 
 /// Drains a node and uncordons it. Returns how many seconds the drain took.
-async fn drain(story: &Story, node: &str, selector: &str) -> Result<f64> {
+async fn drain(test: &TestContext, node: &str, selector: &str) -> Result<f64> {
     let start = Instant::now();
-    let drain = ["drain", node, selector, KUBECTL_LIMIT];
-    let drained = story.cluster.kubectl(&drain).await;
+    let drain = ["drain", node, selector, KUBECTL_TIMEOUT];
+    let drained = test.cluster.kubectl(&drain).await;
     let seconds = start.elapsed().as_secs_f64();
-    story.cluster.kubectl(&["uncordon", node]).await?;
+    test.cluster.kubectl(&["uncordon", node]).await?;
     drained?;
     Ok(seconds)
 }
 
 /// Drains a node permanently. The member's volume cannot move, so `onDrain: Replace` replaces it immediately.
-pub async fn replaced(story: Story) -> Result<()> {
-    let (store, load) = loaded(&story, 3).await?;
+pub async fn replaced(test: TestContext) -> Result<()> {
+    let (store, load) = loaded(&test, 3).await?;
     store
         .patch(r#"{"replacement": {"onDrain": "Replace"}}"#)
         .await?;
@@ -156,9 +160,9 @@ pub async fn replaced(story: Story) -> Result<()> {
     let node = drained.node.as_deref().context("it runs on a node")?;
     load.take_gap_ms();
     let start = Instant::now();
-    story.cluster.kubectl(&["cordon", node]).await?;
+    test.cluster.kubectl(&["cordon", node]).await?;
     let gone = async {
-        let kube = story.cluster.client().await?;
+        let kube = test.cluster.client().await?;
         let pods: Api<Pod> = Api::namespaced(kube, &store.namespace);
         pods.evict(&drained.pod, &EvictParams::default()).await?;
         let is_replaced = |cluster: &TaskStoreCluster| {
@@ -168,24 +172,23 @@ pub async fn replaced(story: Story) -> Result<()> {
                 .is_some_and(|known| known.voters.len() == 3 && !known.voters.contains(&drained.id))
         };
         store
-            .until("another voter", READY_LIMIT, is_replaced)
+            .until("another voter", READY_TIMEOUT, is_replaced)
             .await?;
         let seconds = start.elapsed().as_secs_f64();
-        story.figures.add("drain_to_new_voter_seconds", seconds);
-        store.healed(3, READY_LIMIT).await.map(drop)
+        test.measurements.add("drain_to_new_voter_seconds", seconds);
+        store.healed(3, READY_TIMEOUT).await.map(drop)
     };
     let gone = gone.await;
-    story.cluster.kubectl(&["uncordon", node]).await?;
+    test.cluster.kubectl(&["uncordon", node]).await?;
     gone?;
-    story
-        .figures
+    test.measurements
         .add("drain_replaced_write_gap_ms", load.take_gap_ms());
     load.finish().await.map(drop)
 }
 
 /// Returns the nodes that accept new pods.
-async fn schedulable(story: &Story) -> Result<Vec<String>> {
-    let nodes: Api<Node> = Api::all(story.cluster.client().await?);
+async fn schedulable(test: &TestContext) -> Result<Vec<String>> {
+    let nodes: Api<Node> = Api::all(test.cluster.client().await?);
     let open = nodes.list(&ListParams::default()).await?.items.into_iter();
     let open = open.filter(|node| {
         let spec = node.spec.clone().unwrap_or_default();
@@ -194,27 +197,27 @@ async fn schedulable(story: &Story) -> Result<Vec<String>> {
     Ok(open.filter_map(|node| node.metadata.name).collect())
 }
 
-async fn mark(story: &Story, how: &str, nodes: &[String]) -> Result<()> {
+async fn mark(test: &TestContext, how: &str, nodes: &[String]) -> Result<()> {
     for node in nodes {
-        story.cluster.kubectl(&[how, node]).await?;
+        test.cluster.kubectl(&[how, node]).await?;
     }
     Ok(())
 }
 
 /// Drains a node with two voters, which exists with five members on four nodes. The drain evicts one voter and
 /// waits for the other, and a condition says so. Both are back after the node is uncordoned.
-pub async fn two_voters_on_a_node(story: Story) -> Result<()> {
+pub async fn two_voters_on_a_node(test: TestContext) -> Result<()> {
     // Further nodes are cordoned, or one of the two voters would move there.
-    let nodes = schedulable(&story).await?;
+    let nodes = schedulable(&test).await?;
     let others = nodes.get(NODES..).unwrap_or_default();
-    mark(&story, "cordon", others).await?;
-    let drained = node_of_two(&story).await;
-    mark(&story, "uncordon", others).await?;
+    mark(&test, "cordon", others).await?;
+    let drained = node_of_two(&test).await;
+    mark(&test, "uncordon", others).await?;
     drained
 }
 
-async fn node_of_two(story: &Story) -> Result<()> {
-    let (store, load) = loaded(story, 5).await?;
+async fn node_of_two(test: &TestContext) -> Result<()> {
+    let (store, load) = loaded(test, 5).await?;
     let status = store.get().await?.status.context("no status")?;
     let on = |node: &str| -> Vec<String> {
         let members = status.members.iter();
@@ -233,19 +236,18 @@ async fn node_of_two(story: &Story) -> Result<()> {
     let pods = on(node);
     ensure!(pods.len() > 1, "every member has a node of its own");
 
-    story.cluster.kubectl(&["cordon", node]).await?;
-    let waited = one_goes_one_waits(story, &store, &pods).await;
-    story.cluster.kubectl(&["uncordon", node]).await?;
+    test.cluster.kubectl(&["cordon", node]).await?;
+    let waited = one_goes_one_waits(test, &store, &pods).await;
+    test.cluster.kubectl(&["uncordon", node]).await?;
     waited?;
-    store.healed(5, READY_LIMIT).await?;
-    story
-        .figures
+    store.healed(5, READY_TIMEOUT).await?;
+    test.measurements
         .add("two_voters_drain_write_gap_ms", load.take_gap_ms());
     load.finish().await.map(drop)
 }
 
-async fn one_goes_one_waits(story: &Story, store: &Store, pods: &[String]) -> Result<()> {
-    let kube = story.cluster.client_without_retries().await?;
+async fn one_goes_one_waits(test: &TestContext, store: &Store, pods: &[String]) -> Result<()> {
+    let kube = test.cluster.client_without_retries().await?;
     let api: Api<Pod> = Api::namespaced(kube, &store.namespace);
     api.evict(&pods[0], &EvictParams::default())
         .await
@@ -254,10 +256,11 @@ async fn one_goes_one_waits(story: &Story, store: &Store, pods: &[String]) -> Re
         Err(kube::Error::Api(status)) if status.code == TOO_MANY_REQUESTS => {}
         other => bail!("the second eviction was not rejected: {other:?}"),
     }
-    let waits =
-        |cluster: &TaskStoreCluster| says(cluster, ConditionType::Degraded, Reason::DrainWaiting);
+    let waits = |cluster: &TaskStoreCluster| {
+        has_reason(cluster, ConditionType::Degraded, Reason::DrainWaiting)
+    };
     store
-        .until("a condition about the drain", READY_LIMIT, waits)
+        .until("a condition about the drain", READY_TIMEOUT, waits)
         .await?;
     match api.evict(&pods[1], &EvictParams::default()).await {
         Err(kube::Error::Api(status)) if status.code == TOO_MANY_REQUESTS => Ok(()),

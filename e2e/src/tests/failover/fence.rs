@@ -1,8 +1,8 @@
 //! The leader is fenced under load. It transfers leadership and stops serving but stays a voter, and returns when
 //! unfenced.
 
-use crate::cluster::store::{READY_LIMIT, is_ready};
-use crate::tests::Story;
+use crate::cluster::store::{READY_TIMEOUT, is_ready};
+use crate::tests::TestContext;
 use crate::tests::support::fixtures::loaded;
 use anyhow::{Context, Result, ensure};
 use crds::TaskStoreCluster;
@@ -10,8 +10,8 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::runtime::wait::await_condition;
 use std::time::Instant;
 
-pub async fn leader_fenced(story: Story) -> Result<()> {
-    let (store, load) = loaded(&story, 3).await?;
+pub async fn leader_fenced(test: TestContext) -> Result<()> {
+    let (store, load) = loaded(&test, 3).await?;
     let leader = store.leader().await?;
     let before = store.get().await?.status.context("no status")?;
     let fenced = before.members.iter().find(|member| member.pod == leader);
@@ -21,7 +21,7 @@ pub async fn leader_fenced(story: Story) -> Result<()> {
     store.patch(&format!(r#"{{"fenced": [{fenced}]}}"#)).await?;
     let unready = |pod: Option<&Pod>| pod.is_some_and(|pod| !is_ready(pod));
     let unready = await_condition(store.pods_api(), &leader, unready);
-    tokio::time::timeout(READY_LIMIT, unready)
+    tokio::time::timeout(READY_TIMEOUT, unready)
         .await
         .context("the fenced member stays Ready")??;
     let another = |cluster: &TaskStoreCluster| {
@@ -29,12 +29,13 @@ pub async fn leader_fenced(story: Story) -> Result<()> {
         let now = status.and_then(|status| status.leader.as_ref());
         now.is_some_and(|now| *now != leader)
     };
-    let found = store.until("another leader", READY_LIMIT, another).await?;
+    let found = store
+        .until("another leader", READY_TIMEOUT, another)
+        .await?;
     let seconds = start.elapsed().as_secs_f64();
-    story.figures.add("fence_seconds", seconds);
-    load.goes_on(50).await?;
-    story
-        .figures
+    test.measurements.add("fence_seconds", seconds);
+    load.await_creates(50).await?;
+    test.measurements
         .add("fence_leader_write_gap_ms", load.take_gap_ms());
     let voters = |cluster: TaskStoreCluster| {
         let known = cluster.status.and_then(|status| status.membership);
@@ -45,8 +46,8 @@ pub async fn leader_fenced(story: Story) -> Result<()> {
         "the fenced member is no longer a voter"
     );
     store.patch(r#"{"fenced": []}"#).await?;
-    store.pod_ready(&leader, READY_LIMIT).await?;
-    store.healed(3, READY_LIMIT).await?;
-    load.goes_on(50).await?;
+    store.pod_ready(&leader, READY_TIMEOUT).await?;
+    store.healed(3, READY_TIMEOUT).await?;
+    load.await_creates(50).await?;
     load.finish().await.map(drop)
 }

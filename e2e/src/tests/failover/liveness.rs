@@ -1,10 +1,12 @@
 //! Raft decides which members are alive, not the node status. A partitioned leader is replaced although it still runs,
 //! and a member whose kubelet hangs is not.
 
-use super::replace::{AFTER_SECONDS, follower, impatient, replaced, stays_out, voters};
-use crate::cluster::local::{self, Paused};
-use crate::cluster::store::{READY_LIMIT, Store};
-use crate::tests::Story;
+use super::replace::{
+    AFTER_SECONDS, follower, loaded_with_fast_replacement, replaced, stays_out, voters,
+};
+use crate::cluster::local::{self, Frozen};
+use crate::cluster::store::{READY_TIMEOUT, Store};
+use crate::tests::TestContext;
 use crate::tests::operator::plugin::Plugin;
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::Node;
@@ -14,40 +16,40 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 /// The partitioned leader keeps running, and must not rejoin afterwards.
-pub async fn leader_cut_off(story: Story) -> Result<()> {
-    let (store, load) = impatient(&story).await?;
+pub async fn leader_partitioned(test: TestContext) -> Result<()> {
+    let (store, load) = loaded_with_fast_replacement(&test).await?;
     let lost = follower(&store).await?;
-    let plugin = Plugin::of(&story).await?;
-    plugin.hand_over(&store, &lost.pod).await?;
-    load.goes_on(50).await?;
+    let plugin = Plugin::of(&test).await?;
+    plugin.switchover_to(&store, &lost.pod).await?;
+    load.await_creates(50).await?;
     load.take_gap_ms();
     let node = local::node(lost.node.as_deref().context("a member runs on a node")?)?;
     local::cut(&[node]).await?;
     let another = async {
-        replaced(&story, &store, "leader_cut_off", &lost).await?;
-        load.goes_on(50).await?;
+        replaced(&test, &store, "leader_cut_off", &lost).await?;
+        load.await_creates(50).await?;
         Ok::<_, anyhow::Error>(voters(&store.get().await?))
     };
     let another = another.await;
-    local::mend(node).await?;
+    local::heal(node).await?;
     let before = another?;
     let gap = load.take_gap_ms();
-    story.figures.add("leader_cut_off_write_gap_ms", gap);
+    test.measurements.add("leader_cut_off_write_gap_ms", gap);
     stays_out(&store, &load, &lost, &before).await?;
     load.finish().await.map(drop)
 }
 
 /// Freezes a node's kubelet for longer than `replacement.after`.
-pub async fn kubelet_silent(story: Story) -> Result<()> {
-    let (store, load) = impatient(&story).await?;
+pub async fn kubelet_frozen(test: TestContext) -> Result<()> {
+    let (store, load) = loaded_with_fast_replacement(&test).await?;
     let lives = follower(&store).await?;
     let before = voters(&store.get().await?);
     let node = local::node(lives.node.as_deref().context("a member runs on a node")?)?;
-    let silent = Paused::kubelet(node)?;
+    let silent = Frozen::kubelet(node)?;
     until_ready(&store, node.name, false).await?;
     // Only waiting can show that nothing happens.
     tokio::time::sleep(Duration::from_secs_f64(2.0 * AFTER_SECONDS)).await;
-    load.goes_on(50).await?;
+    load.await_creates(50).await?;
     let cluster = store.get().await?;
     drop(silent);
     ensure!(
@@ -63,7 +65,7 @@ pub async fn kubelet_silent(story: Story) -> Result<()> {
         "the member is marked lost: {member:?}"
     );
     until_ready(&store, node.name, true).await?;
-    store.healed(3, READY_LIMIT).await?;
+    store.healed(3, READY_TIMEOUT).await?;
     load.finish().await.map(drop)
 }
 
@@ -77,7 +79,7 @@ fn says_ready(node: &Node) -> bool {
 async fn until_ready(store: &Store, node: &str, ready: bool) -> Result<()> {
     let nodes: Api<Node> = Api::all(store.kube.clone());
     let is_so = |node: Option<&Node>| node.is_some_and(|node| says_ready(node) == ready);
-    timeout(READY_LIMIT, await_condition(nodes, node, is_so))
+    timeout(READY_TIMEOUT, await_condition(nodes, node, is_so))
         .await
         .with_context(|| format!("{node} did not become Ready={ready}"))??;
     Ok(())

@@ -1,9 +1,9 @@
 //! Members crash, one at a time or all at once. The survivors keep serving, and the others return with their
 //! identities.
 
-use crate::cluster::local::{self, Paused};
-use crate::cluster::store::READY_LIMIT;
-use crate::tests::Story;
+use crate::cluster::local::{self, Frozen};
+use crate::cluster::store::READY_TIMEOUT;
+use crate::tests::TestContext;
 use crate::tests::support::fixtures::loaded;
 use anyhow::{Context, Result, ensure};
 use crds::TaskStoreCluster;
@@ -12,8 +12,8 @@ use futures::future::try_join_all;
 use std::time::Instant;
 
 /// A follower's pod crashes and is removed. A new pod takes over its volume and identity.
-pub async fn pod_killed(story: Story) -> Result<()> {
-    let (store, load) = loaded(&story, 3).await?;
+pub async fn pod_killed(test: TestContext) -> Result<()> {
+    let (store, load) = loaded(&test, 3).await?;
     let before = identities(&store.get().await?);
     let leader = store.leader().await?;
     let (_, pod, _) = before
@@ -24,11 +24,11 @@ pub async fn pod_killed(story: Story) -> Result<()> {
     load.take_gap_ms();
     let start = Instant::now();
     store.kill(&pod).await?;
-    let after = store.healed(3, READY_LIMIT).await?;
+    let after = store.healed(3, READY_TIMEOUT).await?;
     let seconds = start.elapsed().as_secs_f64();
-    story.figures.add("pod_kill_to_healed_seconds", seconds);
+    test.measurements.add("pod_kill_to_healed_seconds", seconds);
     let gap = load.take_gap_ms();
-    story.figures.add("pod_kill_write_gap_ms", gap);
+    test.measurements.add("pod_kill_write_gap_ms", gap);
     ensure!(
         identities(&after) == before,
         "members changed from {before:?} to {:?}",
@@ -38,20 +38,20 @@ pub async fn pod_killed(story: Story) -> Result<()> {
 }
 
 /// All pods crash at once and are removed, so only the volumes still know the state.
-pub async fn all_killed(story: Story) -> Result<()> {
-    let (store, load) = loaded(&story, 3).await?;
+pub async fn all_killed(test: TestContext) -> Result<()> {
+    let (store, load) = loaded(&test, 3).await?;
     let before = identities(&store.get().await?);
     load.take_gap_ms();
     let start = Instant::now();
     let killed = before.iter().map(|(_, pod, _)| store.kill(pod));
     try_join_all(killed).await?;
-    load.goes_on(50).await?;
+    load.await_creates(50).await?;
     let gap = load.take_gap_ms();
-    story.figures.add("all_pods_killed_write_gap_ms", gap);
-    let after = store.healed(3, READY_LIMIT).await?;
+    test.measurements.add("all_pods_killed_write_gap_ms", gap);
+    let after = store.healed(3, READY_TIMEOUT).await?;
     let seconds = start.elapsed().as_secs_f64();
-    let figure = "all_pods_killed_to_healed_seconds";
-    story.figures.add(figure, seconds);
+    let measurement = "all_pods_killed_to_healed_seconds";
+    test.measurements.add(measurement, seconds);
     ensure!(
         identities(&after) == before,
         "members changed from {before:?} to {:?}",
@@ -61,48 +61,49 @@ pub async fn all_killed(story: Story) -> Result<()> {
 }
 
 /// The leader's pod is deleted, so the leader transfers leadership before it ends.
-pub async fn leader_pod_deleted(story: Story) -> Result<()> {
-    let (store, load) = loaded(&story, 3).await?;
+pub async fn leader_pod_deleted(test: TestContext) -> Result<()> {
+    let (store, load) = loaded(&test, 3).await?;
     let leader = store.leader().await?;
     load.take_gap_ms();
     store.delete_pod(&leader).await?;
-    store.healed(3, READY_LIMIT).await?;
+    store.healed(3, READY_TIMEOUT).await?;
     let gap = load.take_gap_ms();
-    story.figures.add("leader_pod_deleted_write_gap_ms", gap);
+    test.measurements
+        .add("leader_pod_deleted_write_gap_ms", gap);
     load.finish().await.map(drop)
 }
 
 /// The leader's process gets SIGKILL. The others elect a new leader, and clients notice only a pause.
-pub async fn leader_killed(story: Story) -> Result<()> {
-    let (store, load) = loaded(&story, 3).await?;
+pub async fn leader_killed(test: TestContext) -> Result<()> {
+    let (store, load) = loaded(&test, 3).await?;
     let leader = store.pods_api().get(&store.leader().await?).await?;
     load.take_gap_ms();
     let start = Instant::now();
     local::kill_pod(&leader.metadata.uid.context("a pod has a UID")?).await?;
     // The killed member may lead again, because its process is started again at once in the same pod.
-    load.goes_on(50).await?;
+    load.await_creates(50).await?;
     let gap = load.take_gap_ms();
-    story.figures.add("leader_kill_write_gap_ms", gap);
-    store.healed(3, READY_LIMIT).await?;
+    test.measurements.add("leader_kill_write_gap_ms", gap);
+    store.healed(3, READY_TIMEOUT).await?;
     let seconds = start.elapsed().as_secs_f64();
-    story.figures.add("leader_kill_to_healed_seconds", seconds);
+    test.measurements
+        .add("leader_kill_to_healed_seconds", seconds);
     load.finish().await.map(drop)
 }
 
 /// The leader crashes during a DNS outage. The other members must still find each other.
-pub async fn leader_killed_without_dns(story: Story) -> Result<()> {
-    let (store, load) = loaded(&story, 3).await?;
+pub async fn leader_killed_without_dns(test: TestContext) -> Result<()> {
+    let (store, load) = loaded(&test, 3).await?;
     let leader = store.leader().await?;
-    let silent = Paused::dns()?;
+    let silent = Frozen::dns()?;
     load.take_gap_ms();
     store.kill(&leader).await?;
-    load.goes_on(50).await?;
+    load.await_creates(50).await?;
     let gap = load.take_gap_ms();
-    story
-        .figures
+    test.measurements
         .add("leader_kill_without_dns_write_gap_ms", gap);
     drop(silent);
-    store.healed(3, READY_LIMIT).await?;
+    store.healed(3, READY_TIMEOUT).await?;
     load.finish().await.map(drop)
 }
 

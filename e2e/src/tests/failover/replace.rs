@@ -3,8 +3,8 @@
 
 use super::disk::volume;
 use crate::cluster::local;
-use crate::cluster::store::{READY_LIMIT, Store, is_ready, operator_node};
-use crate::tests::Story;
+use crate::cluster::store::{READY_TIMEOUT, Store, is_ready, operator_node};
+use crate::tests::TestContext;
 use crate::tests::support::fixtures::small;
 use crate::tests::support::load::Load;
 use anyhow::{Context, Result, ensure};
@@ -27,17 +27,17 @@ pub const AFTER_SECONDS: f64 = 10.0;
 const DAMAGED_AT: u64 = 16 << 10;
 
 /// Powers off a follower's node. A new voter starts elsewhere, and the old pod must not rejoin when the node returns.
-pub async fn node_lost(story: Story) -> Result<()> {
-    let (store, load) = impatient(&story).await?;
+pub async fn node_lost(test: TestContext) -> Result<()> {
+    let (store, load) = loaded_with_fast_replacement(&test).await?;
     let lost = follower(&store).await?;
     let node = lost.node.as_deref().context("a member runs on a node")?;
     let node = local::node(node)?;
     load.take_gap_ms();
     local::kill(node).await?;
-    replaced(&story, &store, "node_lost", &lost).await?;
-    load.goes_on(50).await?;
+    replaced(&test, &store, "node_lost", &lost).await?;
+    load.await_creates(50).await?;
     let gap = load.take_gap_ms();
-    story.figures.add("node_lost_write_gap_ms", gap);
+    test.measurements.add("node_lost_write_gap_ms", gap);
     let old = store.pods_api().get(&lost.pod).await?;
     ensure!(
         old.metadata.deletion_timestamp.is_some(),
@@ -46,7 +46,7 @@ pub async fn node_lost(story: Story) -> Result<()> {
     retired(&store, &lost).await?;
 
     let before = voters(&store.get().await?);
-    story.start_node(node).await?;
+    test.start_node(node).await?;
     stays_out(&store, &load, &lost, &before).await?;
     load.finish().await.map(drop)
 }
@@ -59,27 +59,27 @@ pub async fn stays_out(
     before: &[MemberId],
 ) -> Result<()> {
     store.pod_gone(&lost.pod).await?;
-    load.goes_on(50).await?;
+    load.await_creates(50).await?;
     retired(store, lost).await?;
-    let now = voters(&store.healed(3, READY_LIMIT).await?);
+    let now = voters(&store.healed(3, READY_TIMEOUT).await?);
     ensure!(now == before, "the voters were {before:?} and are {now:?}");
     Ok(())
 }
 
 /// Deletes a follower's PVC and pod, and recreates the PVC without its data. A new voter must start on its own volume,
 /// and no member may run on the recreated one.
-pub async fn volume_lost(story: Story) -> Result<()> {
-    let (store, load) = impatient(&story).await?;
+pub async fn volume_lost(test: TestContext) -> Result<()> {
+    let (store, load) = loaded_with_fast_replacement(&test).await?;
     load.take_gap_ms();
     let copies = store.claims().list(&ListParams::default()).await?.items;
     let lost = lose_volume(&store).await?;
     let copy = copies.into_iter().find(|one| one.name_any() == lost.pod);
     make_again(&store, copy.context("it had a volume")?).await?;
-    replaced(&story, &store, "volume_lost", &lost).await?;
-    store.healed(3, READY_LIMIT).await?;
-    load.goes_on(50).await?;
+    replaced(&test, &store, "volume_lost", &lost).await?;
+    store.healed(3, READY_TIMEOUT).await?;
+    load.await_creates(50).await?;
     let gap = load.take_gap_ms();
-    story.figures.add("volume_lost_write_gap_ms", gap);
+    test.measurements.add("volume_lost_write_gap_ms", gap);
     let old = store.pods_api().get_opt(&lost.pod).await?;
     ensure!(old.is_none(), "{} was recreated", lost.pod);
     retired(&store, &lost).await?;
@@ -87,22 +87,22 @@ pub async fn volume_lost(story: Story) -> Result<()> {
 }
 
 /// Changes a few bytes in a follower's log. The member must not serve from such a disk.
-pub async fn volume_damaged(story: Story) -> Result<()> {
-    let (store, load) = impatient(&story).await?;
+pub async fn volume_damaged(test: TestContext) -> Result<()> {
+    let (store, load) = loaded_with_fast_replacement(&test).await?;
     let lost = follower(&store).await?;
     damage(&volume(&store, &lost).await?)?;
     store.kill(&lost.pod).await?;
-    replaced(&story, &store, "volume_damaged", &lost).await?;
-    store.healed(3, READY_LIMIT).await?;
+    replaced(&test, &store, "volume_damaged", &lost).await?;
+    store.healed(3, READY_TIMEOUT).await?;
     retired(&store, &lost).await?;
-    load.goes_on(50).await?;
+    load.await_creates(50).await?;
     load.finish().await.map(drop)
 }
 
 /// Inverts some bytes in the used part of the log's oldest file.
 fn damage(volume: &Path) -> Result<()> {
-    let entries = |folder: &Path| -> Result<Vec<PathBuf>> {
-        let found = fs::read_dir(folder).with_context(|| format!("list {}", folder.display()))?;
+    let entries = |dir: &Path| -> Result<Vec<PathBuf>> {
+        let found = fs::read_dir(dir).with_context(|| format!("list {}", dir.display()))?;
         found.map(|entry| Ok(entry?.path())).collect()
     };
     let mut logs = entries(volume)?.into_iter().map(|home| home.join("log"));
@@ -136,9 +136,12 @@ pub async fn lose_volume(store: &Store) -> Result<MemberStatus> {
 async fn make_again(store: &Store, copy: PersistentVolumeClaim) -> Result<()> {
     let (claims, name) = (store.claims(), copy.name_any());
     let is_gone = |found: Option<&PersistentVolumeClaim>| found.is_none();
-    timeout(READY_LIMIT, await_condition(claims.clone(), &name, is_gone))
-        .await
-        .context("the claim stays")??;
+    timeout(
+        READY_TIMEOUT,
+        await_condition(claims.clone(), &name, is_gone),
+    )
+    .await
+    .context("the claim stays")??;
     let again = PersistentVolumeClaim {
         metadata: ObjectMeta {
             name: Some(name),
@@ -156,13 +159,13 @@ async fn make_again(store: &Store, copy: PersistentVolumeClaim) -> Result<()> {
 }
 
 /// Creates three members under load, with the minimum replacement delay.
-pub async fn impatient(story: &Story) -> Result<(Store, Load)> {
-    let store = Store::open(&story.cluster, &story.namespace, "store").await?;
+pub async fn loaded_with_fast_replacement(test: &TestContext) -> Result<(Store, Load)> {
+    let store = Store::open(&test.cluster, &test.namespace, "store").await?;
     let after = format!("  replacement: {{ after: {AFTER_SECONDS}s }}\n");
-    story.apply(&(small(&store.name, 3) + &after)).await?;
-    store.ready(3, READY_LIMIT).await?;
+    test.apply(&(small(&store.name, 3) + &after)).await?;
+    store.ready(3, READY_TIMEOUT).await?;
     let load = Load::start(&store, "load").await?;
-    load.goes_on(100).await?;
+    load.await_creates(100).await?;
     Ok((store, load))
 }
 
@@ -178,25 +181,29 @@ pub async fn follower(store: &Store) -> Result<MemberStatus> {
 }
 
 /// Waits until a new voter has replaced the lost one and is Ready.
-pub async fn replaced(story: &Story, store: &Store, name: &str, lost: &MemberStatus) -> Result<()> {
+pub async fn replaced(
+    test: &TestContext,
+    store: &Store,
+    name: &str,
+    lost: &MemberStatus,
+) -> Result<()> {
     let start = Instant::now();
     let is_missed = |cluster: &TaskStoreCluster| {
         let mut members = cluster.status.iter().flat_map(|status| &status.members);
         members.any(|member| member.id == lost.id && member.lost_since.is_some())
     };
     store
-        .until("the loss is noticed", READY_LIMIT, is_missed)
+        .until("the loss is noticed", READY_TIMEOUT, is_missed)
         .await?;
     let noticed = start.elapsed().as_secs_f64();
-    story
-        .figures
+    test.measurements
         .add(&format!("{name}_noticed_seconds"), noticed);
     let is_exchanged = |cluster: &TaskStoreCluster| {
         let voters = voters(cluster);
         voters.len() == 3 && !voters.contains(&lost.id)
     };
     let exchanged = store
-        .until("a new voter", READY_LIMIT, is_exchanged)
+        .until("a new voter", READY_TIMEOUT, is_exchanged)
         .await?;
     let seconds = start.elapsed().as_secs_f64() - noticed;
     ensure!(
@@ -204,9 +211,9 @@ pub async fn replaced(story: &Story, store: &Store, name: &str, lost: &MemberSta
         seconds > AFTER_SECONDS - 1.0,
         "replaced after only {seconds} s"
     );
-    let figure = format!("{name}_after_to_voter_seconds");
-    story.figures.add(&figure, seconds - AFTER_SECONDS);
-    store.ready(3, READY_LIMIT).await?;
+    let measurement = format!("{name}_after_to_voter_seconds");
+    test.measurements.add(&measurement, seconds - AFTER_SECONDS);
+    store.ready(3, READY_TIMEOUT).await?;
     for voter in voters(&exchanged) {
         let pod = store
             .pods_api()

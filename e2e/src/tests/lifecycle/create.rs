@@ -1,8 +1,8 @@
 //! Creates a cluster, and checks the API server's validation of the CRDs.
 
-use crate::cluster::store::{READY_LIMIT, Store};
+use crate::cluster::store::{READY_TIMEOUT, Store};
 use crate::programs::workspace;
-use crate::tests::Story;
+use crate::tests::TestContext;
 use crate::tests::support::fixtures::small;
 use crate::tests::support::load::Load;
 use anyhow::{Context, Result, ensure};
@@ -13,20 +13,20 @@ use kube::api::{Api, ApiResource, DeleteParams, DynamicObject, Patch, PatchParam
 use std::time::Instant;
 
 /// Measures the time from `kubectl apply` to Ready, and checks that the store serves.
-pub async fn create(story: Story) -> Result<()> {
-    let store = Store::open(&story.cluster, &story.namespace, "store").await?;
+pub async fn create(test: TestContext) -> Result<()> {
+    let store = Store::open(&test.cluster, &test.namespace, "store").await?;
     let start = Instant::now();
-    story.apply(&small("store", 3)).await?;
-    store.ready(3, READY_LIMIT).await?;
+    test.apply(&small("store", 3)).await?;
+    store.ready(3, READY_TIMEOUT).await?;
     let seconds = start.elapsed().as_secs_f64();
-    story.figures.add("apply_to_ready_seconds", seconds);
+    test.measurements.add("apply_to_ready_seconds", seconds);
     let load = Load::start(&store, "load").await?;
-    load.goes_on(300).await?;
+    load.await_creates(300).await?;
     load.finish().await.map(drop)
 }
 
 /// Runs the validation cases against the API server, and checks that it accepts the examples.
-pub async fn rules(story: Story) -> Result<()> {
+pub async fn validation(test: TestContext) -> Result<()> {
     let examples = workspace().join("crds/examples");
     let examples = examples.to_string_lossy();
     let dry_apply = [
@@ -36,18 +36,18 @@ pub async fn rules(story: Story) -> Result<()> {
         "-f",
         &examples,
     ];
-    story.kubectl(&dry_apply).await?;
+    test.kubectl(&dry_apply).await?;
     let clusters = ApiResource::erase::<TaskStoreCluster>(&());
-    as_the_table_says(&story, &clusters, cases()).await?;
+    check_cases(&test, &clusters, cases()).await?;
     let restores = ApiResource::erase::<TaskStoreRestore>(&());
-    as_the_table_says(&story, &restores, restore::cases()).await?;
-    ordered_once(&story).await
+    check_cases(&test, &restores, restore::cases()).await?;
+    check_specs_are_immutable(&test).await
 }
 
 /// Checks that the spec of a backup or restore cannot be changed.
-async fn ordered_once(story: &Story) -> Result<()> {
+async fn check_specs_are_immutable(test: &TestContext) -> Result<()> {
     let source = serde_json::json!({"backup": "none"});
-    let orders = [
+    let objects = [
         (
             "TaskStoreBackup",
             serde_json::json!({"cluster": "none"}),
@@ -59,42 +59,46 @@ async fn ordered_once(story: &Story) -> Result<()> {
             "upto",
         ),
     ];
-    for (kind, spec, field) in orders {
+    for (kind, spec, field) in objects {
         let object = serde_json::json!({
             "apiVersion": "taskstore.dev/v1alpha1", "kind": kind, "metadata": {"name": "once"}, "spec": spec,
         });
-        story.apply(&object.to_string()).await?;
+        test.apply(&object.to_string()).await?;
         let other = match field {
             "upto" => serde_json::json!({"spec": {"upto": {"index": 7}}}),
             _ => serde_json::json!({"spec": {"cluster": "another"}}),
         };
         let change = other.to_string();
         let patch = ["patch", kind, "once", "--type=merge", "--patch", &change];
-        let said = story.kubectl(&patch).await.err();
-        let said = said.with_context(|| format!("the spec of a {kind} could be changed"))?;
-        ensure!(said.to_string().contains("spec is immutable"), "{said}");
-        story.kubectl(&["delete", kind, "once"]).await?;
+        let reported = test.kubectl(&patch).await.err();
+        let reported =
+            reported.with_context(|| format!("the spec of a {kind} could be changed"))?;
+        ensure!(
+            reported.to_string().contains("spec is immutable"),
+            "{reported}"
+        );
+        test.kubectl(&["delete", kind, "once"]).await?;
     }
     Ok(())
 }
 
-async fn as_the_table_says(story: &Story, kind: &ApiResource, cases: Vec<Case>) -> Result<()> {
-    let kube = story.cluster.client().await?;
-    let api: Api<DynamicObject> = Api::namespaced_with(kube, &story.namespace, kind);
+async fn check_cases(test: &TestContext, kind: &ApiResource, cases: Vec<Case>) -> Result<()> {
+    let kube = test.cluster.client().await?;
+    let api: Api<DynamicObject> = Api::namespaced_with(kube, &test.namespace, kind);
     let dry_run = PostParams {
         dry_run: true,
         ..PostParams::default()
     };
     for (number, case) in cases.into_iter().enumerate() {
         let sent = send(&api, &dry_run, &case, number).await;
-        let refusal = match sent.with_context(|| case.name)? {
+        let rejection = match sent.with_context(|| case.name)? {
             Ok(_) => None,
             Err(kube::Error::Api(status)) => Some(status.message),
             Err(error) => return Err(error).context(case.name),
         };
         ensure!(
-            case.verdict.is_met_by(refusal.as_deref()),
-            "{}: expected {:?}, the API server says {refusal:?}",
+            case.verdict.is_met_by(rejection.as_deref()),
+            "{}: expected {:?}, the API server says {rejection:?}",
             case.name,
             case.verdict
         );
@@ -123,20 +127,20 @@ async fn send(
         .create(&PostParams::default(), &serde_json::from_value(old)?)
         .await?;
     if let Some(status) = case.old.as_ref().and_then(|old| old.get("status")) {
-        let told = Patch::Merge(serde_json::json!({ "status": status }));
-        api.patch_status(&name, &PatchParams::default(), &told)
+        let merge = Patch::Merge(serde_json::json!({ "status": status }));
+        api.patch_status(&name, &PatchParams::default(), &merge)
             .await?;
     }
     let mut new: DynamicObject = serde_json::from_value(new)?;
     new.metadata.uid = made.metadata.uid;
     // The operator writes to the object too. After a conflict the change is sent again with the new version.
-    let answer = loop {
+    let response = loop {
         new.metadata.resource_version = api.get(&name).await?.metadata.resource_version;
         match api.replace(&name, dry_run, &new).await {
             Err(kube::Error::Api(status)) if status.reason == "Conflict" => {}
-            answer => break answer,
+            response => break response,
         }
     };
     api.delete(&name, &DeleteParams::default()).await?;
-    Ok(answer)
+    Ok(response)
 }

@@ -1,8 +1,8 @@
 //! A new cluster's PVC binds to another store's volume. The volume is retired untouched, and the cluster bootstraps on
 //! a different one.
 
-use crate::cluster::store::{KUBECTL_LIMIT, READY_LIMIT, Store};
-use crate::tests::Story;
+use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store};
+use crate::tests::TestContext;
 use crate::tests::recovery::from_claims::{RETAIN, reclaim, reserve};
 use crate::tests::support::fixtures::small;
 use crate::tests::support::load::Load;
@@ -12,26 +12,26 @@ use crds::{ConditionType, MemberId, names};
 use k8s_openapi::api::core::v1::PersistentVolume;
 use kube::api::{Api, ListParams};
 
-pub async fn volume(story: Story) -> Result<()> {
-    let before = Store::open(&story.cluster, &story.namespace, "before").await?;
-    story.apply(&small(&before.name, 1)).await?;
-    before.ready(1, READY_LIMIT).await?;
+pub async fn volume(test: TestContext) -> Result<()> {
+    let before = Store::open(&test.cluster, &test.namespace, "before").await?;
+    test.apply(&small(&before.name, 1)).await?;
+    before.ready(1, READY_TIMEOUT).await?;
     let claims = before.claims().list(&ListParams::default()).await?.items;
     let claim = claims.into_iter().next().context("it has a volume")?;
     let volumes: Api<PersistentVolume> = Api::all(before.kube.clone());
     let name = claim.spec.and_then(|spec| spec.volume_name);
     let left = volumes.get(&name.context("it is bound")?).await?;
     reclaim(&volumes, &left, RETAIN).await?;
-    let delete = ["delete", "taskstorecluster", &before.name, KUBECTL_LIMIT];
-    story.kubectl(&delete).await?;
-    let delete = ["delete", "persistentvolumeclaims", "--all", KUBECTL_LIMIT];
-    story.kubectl(&delete).await?;
+    let delete = ["delete", "taskstorecluster", &before.name, KUBECTL_TIMEOUT];
+    test.kubectl(&delete).await?;
+    let delete = ["delete", "persistentvolumeclaims", "--all", KUBECTL_TIMEOUT];
+    test.kubectl(&delete).await?;
 
     let claim = names::volume_claim("store", MemberId::new(1, 2));
-    reserve(&story, &volumes, &left, &claim).await?;
-    let store = Store::open(&story.cluster, &story.namespace, "store").await?;
-    story.apply(&small(&store.name, 3)).await?;
-    let settled = store.healed(3, READY_LIMIT).await?;
+    reserve(&test, &volumes, &left, &claim).await?;
+    let store = Store::open(&test.cluster, &test.namespace, "store").await?;
+    test.apply(&small(&store.name, 3)).await?;
+    let settled = store.healed(3, READY_TIMEOUT).await?;
     let got = store.claims().get(&claim).await?;
     ensure!(
         got.spec.and_then(|spec| spec.volume_name) == left.metadata.name,
@@ -39,10 +39,10 @@ pub async fn volume(story: Story) -> Result<()> {
     );
     ensure!(store.is_retired(&claim).await?, "{claim} is in use");
     let conditions = settled.status.context("it has a status")?.conditions;
-    let said = get(&conditions, ConditionType::Progressing).context("it says so")?;
-    ensure!(said.message.contains(&claim), "{}", said.message);
+    let reported = get(&conditions, ConditionType::Progressing).context("it says so")?;
+    ensure!(reported.message.contains(&claim), "{}", reported.message);
     let load = Load::start(&store, "load").await?;
-    load.goes_on(100).await?;
+    load.await_creates(100).await?;
     load.finish().await?;
     // The volume goes with the namespace of this test.
     let policy = left.spec.as_ref();

@@ -1,7 +1,7 @@
 //! A cluster hibernates and resumes with the same volumes and an identical state.
 
-use crate::cluster::store::{KUBECTL_LIMIT, READY_LIMIT, says};
-use crate::tests::Story;
+use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, has_reason};
+use crate::tests::TestContext;
 use crate::tests::operator::plugin::Plugin;
 use crate::tests::support::fixtures::loaded;
 use crate::tests::support::load::Load;
@@ -9,44 +9,44 @@ use anyhow::{Result, ensure};
 use crds::{ConditionType, Reason};
 use std::time::Instant;
 
-pub async fn hibernate_and_wake(story: Story) -> Result<()> {
-    let (store, load) = loaded(&story, 3).await?;
+pub async fn hibernate_and_wake(test: TestContext) -> Result<()> {
+    let (store, load) = loaded(&test, 3).await?;
     let volumes = ["get", "persistentvolumeclaims", "-o", "name"];
-    let kept = story.kubectl(&volumes).await?;
+    let kept = test.kubectl(&volumes).await?;
     load.finish().await?;
-    let plugin = Plugin::of(&story).await?;
+    let plugin = Plugin::of(&test).await?;
     let state = plugin.state(&store).await?;
 
     let start = Instant::now();
     store.patch(r#"{"hibernated": true}"#).await?;
-    let gone = ["wait", "--for=delete", "pods", "--all", KUBECTL_LIMIT];
-    story.kubectl(&gone).await?;
+    let gone = ["wait", "--for=delete", "pods", "--all", KUBECTL_TIMEOUT];
+    test.kubectl(&gone).await?;
     let seconds = start.elapsed().as_secs_f64();
-    story.figures.add("hibernate_seconds", seconds);
+    test.measurements.add("hibernate_seconds", seconds);
     store
         .until(
             "a condition reports the hibernation",
-            READY_LIMIT,
-            |cluster| says(cluster, ConditionType::Progressing, Reason::Hibernated),
+            READY_TIMEOUT,
+            |cluster| has_reason(cluster, ConditionType::Progressing, Reason::Hibernated),
         )
         .await?;
     ensure!(
-        story.kubectl(&volumes).await? == kept,
+        test.kubectl(&volumes).await? == kept,
         "the volumes changed during the hibernation"
     );
 
     let start = Instant::now();
     store.patch(r#"{"hibernated": false}"#).await?;
-    store.healed(3, READY_LIMIT).await?;
+    store.healed(3, READY_TIMEOUT).await?;
     let seconds = start.elapsed().as_secs_f64();
-    story.figures.add("wake_seconds", seconds);
+    test.measurements.add("wake_seconds", seconds);
     ensure!(
-        story.kubectl(&volumes).await? == kept,
+        test.kubectl(&volumes).await? == kept,
         "the cluster woke up with other volumes"
     );
     let woken = plugin.state(&store).await?;
     ensure!(woken == state, "the state was {state} and is {woken}");
     let load = Load::start(&store, "after").await?;
-    load.goes_on(50).await?;
+    load.await_creates(50).await?;
     load.finish().await.map(drop)
 }

@@ -1,8 +1,8 @@
 //! Rolling updates under load: one member at a time, the leader last.
 
-use crate::cluster::store::{READY_LIMIT, Store, is_ready};
+use crate::cluster::store::{READY_TIMEOUT, Store, is_ready};
 use crate::release::images;
-use crate::tests::Story;
+use crate::tests::TestContext;
 use crate::tests::operator::plugin::Plugin;
 use crate::tests::support::availability::most_down;
 use crate::tests::support::fixtures::loaded;
@@ -17,37 +17,38 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 /// Rolls out the same binary under another tag. Pods keep their UIDs and nodes, and only containers restart.
-pub async fn image_of_three(story: Story) -> Result<()> {
-    roll_image(&story, 3).await
+pub async fn image_of_three(test: TestContext) -> Result<()> {
+    roll_image(&test, 3).await
 }
 
 /// Like `image_of_three`, with five members.
-pub async fn image_of_five(story: Story) -> Result<()> {
-    roll_image(&story, 5).await
+pub async fn image_of_five(test: TestContext) -> Result<()> {
+    roll_image(&test, 5).await
 }
 
-async fn roll_image(story: &Story, replicas: u32) -> Result<()> {
+async fn roll_image(test: &TestContext, replicas: u32) -> Result<()> {
     let product = images::product().await?;
     let other = images::again(&product.node).await?;
-    story.cluster.load(&other.archive).await?;
+    test.cluster.load(&other.archive).await?;
     let image = other.reference.as_str();
-    let (store, load) = loaded(story, replicas).await?;
-    let before = places(&store).await?;
+    let (store, load) = loaded(test, replicas).await?;
+    let before = placements(&store).await?;
     let leader = store.leader().await?;
     load.take_gap_ms();
     load.take_p999_ms();
     let seen = roll(&store, replicas, &format!(r#"{{"image": "{image}"}}"#)).await?;
     let (gap, p999) = (load.take_gap_ms(), load.take_p999_ms());
-    let figure = format!("rolling_image_change_of_{replicas}");
-    story
-        .figures
-        .add(&format!("{figure}_seconds"), seen.seconds);
-    story.figures.add(&format!("{figure}_write_gap_ms"), gap);
-    story.figures.add(&format!("{figure}_create_p999_ms"), p999);
+    let measurement = format!("rolling_image_change_of_{replicas}");
+    test.measurements
+        .add(&format!("{measurement}_seconds"), seen.seconds);
+    test.measurements
+        .add(&format!("{measurement}_write_gap_ms"), gap);
+    test.measurements
+        .add(&format!("{measurement}_create_p999_ms"), p999);
     ensure!(
-        places(&store).await? == before,
+        placements(&store).await? == before,
         "pods or their nodes changed: {before:?} and now {:?}",
-        places(&store).await?
+        placements(&store).await?
     );
     for pod in store.pods().await? {
         let spec = pod.spec.as_ref().context("a pod has a spec")?;
@@ -58,45 +59,43 @@ async fn roll_image(story: &Story, replicas: u32) -> Result<()> {
             restarts(&pod)
         );
     }
-    seen.judge(replicas, &leader)?;
-    load.goes_on(50).await?;
+    seen.check_order(replicas, &leader)?;
+    load.await_creates(50).await?;
     load.finish().await.map(drop)
 }
 
 /// Rolls out other resources.
-pub async fn resources(story: Story) -> Result<()> {
-    let (store, load) = loaded(&story, 3).await?;
+pub async fn resources(test: TestContext) -> Result<()> {
+    let (store, load) = loaded(&test, 3).await?;
     let change = r#"{"resources": {"requests": {"cpu": "30m", "memory": "64Mi"}}}"#;
-    recreates(&story, &store, load, "rolling_change", store.patch(change)).await
+    recreates(&test, &store, load, "rolling_change", store.patch(change)).await
 }
 
 /// Restarts the members with `kubectl taskstore restart`.
-pub async fn on_request(story: Story) -> Result<()> {
-    let plugin = Plugin::of(&story).await?;
-    let (store, load) = loaded(&story, 3).await?;
-    recreates(&story, &store, load, "restart", plugin.restart(&store)).await
+pub async fn restart(test: TestContext) -> Result<()> {
+    let plugin = Plugin::of(&test).await?;
+    let (store, load) = loaded(&test, 3).await?;
+    recreates(&test, &store, load, "restart", plugin.restart(&store)).await
 }
 
-/// Checks that `order` recreates every pod with its volume and identity.
+/// Checks that `trigger` recreates every pod with its volume and identity.
 async fn recreates(
-    story: &Story,
+    test: &TestContext,
     store: &Store,
     load: Load,
-    figure: &str,
-    order: impl Future<Output = Result<()>>,
+    measurement: &str,
+    trigger: impl Future<Output = Result<()>>,
 ) -> Result<()> {
-    let (before, volumes) = (places(store).await?, volumes(&store.get().await?));
+    let (before, volumes) = (placements(store).await?, volumes(&store.get().await?));
     let leader = store.leader().await?;
     load.take_gap_ms();
-    let seen = rolled(store, 3, order).await?;
+    let seen = rolled(store, 3, trigger).await?;
     let gap = load.take_gap_ms();
-    story
-        .figures
-        .add(&format!("{figure}_of_3_seconds"), seen.seconds);
-    story
-        .figures
-        .add(&format!("{figure}_of_3_write_gap_ms"), gap);
-    let after = places(store).await?;
+    test.measurements
+        .add(&format!("{measurement}_of_3_seconds"), seen.seconds);
+    test.measurements
+        .add(&format!("{measurement}_of_3_write_gap_ms"), gap);
+    let after = placements(store).await?;
     ensure!(
         before.keys().eq(after.keys())
             && before
@@ -108,33 +107,32 @@ async fn recreates(
         self::volumes(&store.get().await?) == volumes,
         "members or volumes changed from {volumes:?}"
     );
-    seen.judge(3, &leader)?;
-    load.goes_on(50).await?;
+    seen.check_order(3, &leader)?;
+    load.await_creates(50).await?;
     load.finish().await.map(drop)
 }
 
 /// Rolls out unschedulable pods, then a missing image. Both must stop at the first member with a clear condition, and
 /// resume once the spec is fixed.
-pub async fn bad_image_then_fix(story: Story) -> Result<()> {
-    let (store, load) = loaded(&story, 3).await?;
+pub async fn bad_image_then_fix(test: TestContext) -> Result<()> {
+    let (store, load) = loaded(&test, 3).await?;
     let good = image_of_first(&store).await?;
     let history = History::start(&store).await?;
     let cpu = |cpu: &str| format!(r#"{{"resources": {{"requests": {{"cpu": "{cpu}"}}}}}}"#);
-    stops(&store, &cpu("1000"), "Insufficient cpu").await?;
-    load.goes_on(100).await?;
+    check_rollout_stalls(&store, &cpu("1000"), "Insufficient cpu").await?;
+    load.await_creates(100).await?;
     store.patch(&cpu("20m")).await?;
-    store.healed(3, READY_LIMIT).await?;
+    store.healed(3, READY_TIMEOUT).await?;
     let bad = "taskstore.local/taskstore:nowhere";
-    stops(&store, &format!(r#"{{"image": "{bad}"}}"#), "Image").await?;
-    load.goes_on(100).await?;
+    check_rollout_stalls(&store, &format!(r#"{{"image": "{bad}"}}"#), "Image").await?;
+    load.await_creates(100).await?;
     let named = |pod: &Pod| image_in(pod) == Some(bad);
     let changed = store.pods().await?.iter().filter(|pod| named(pod)).count();
     ensure!(changed == 1, "{changed} members got the bad image");
     let start = Instant::now();
     store.patch(r#"{"image": null}"#).await?;
-    store.healed(3, READY_LIMIT).await?;
-    story
-        .figures
+    store.healed(3, READY_TIMEOUT).await?;
+    test.measurements
         .add("bad_image_fixed_seconds", start.elapsed().as_secs_f64());
     for pod in store.pods().await? {
         ensure!(
@@ -145,14 +143,13 @@ pub async fn bad_image_then_fix(story: Story) -> Result<()> {
     }
     let down = most_down(&history, 3);
     ensure!(down == 1, "{down} members were down at once");
-    story
-        .figures
+    test.measurements
         .add("bad_image_then_fix_write_gap_ms", load.take_gap_ms());
     load.finish().await.map(drop)
 }
 
 /// Patches the spec and waits until a condition says why the rollout stops.
-async fn stops(store: &Store, change: &str, why: &str) -> Result<()> {
+async fn check_rollout_stalls(store: &Store, change: &str, why: &str) -> Result<()> {
     store.patch(change).await?;
     let says_why = |cluster: &TaskStoreCluster| {
         let conditions = cluster.status.as_ref().map(|status| &status.conditions);
@@ -160,43 +157,45 @@ async fn stops(store: &Store, change: &str, why: &str) -> Result<()> {
         progressing.is_some_and(|known| known.status == "True" && known.message.contains(why))
     };
     let what = format!("a condition says {why}");
-    store.until(&what, READY_LIMIT, says_why).await.map(drop)
+    store.until(&what, READY_TIMEOUT, says_why).await.map(drop)
 }
 
-pub struct Seen {
+pub struct Rollout {
     pub seconds: f64,
     pub history: History,
 }
 
 /// Patches the spec and waits until nothing is left to do.
-pub async fn roll(store: &Store, replicas: u32, change: &str) -> Result<Seen> {
+pub async fn roll(store: &Store, replicas: u32, change: &str) -> Result<Rollout> {
     rolled(store, replicas, store.patch(change)).await
 }
 
 async fn rolled(
     store: &Store,
     replicas: u32,
-    order: impl Future<Output = Result<()>>,
-) -> Result<Seen> {
+    trigger: impl Future<Output = Result<()>>,
+) -> Result<Rollout> {
     let history = History::start(store).await?;
     let start = Instant::now();
-    order.await?;
-    store.healed(i32::try_from(replicas)?, READY_LIMIT).await?;
+    trigger.await?;
+    store
+        .healed(i32::try_from(replicas)?, READY_TIMEOUT)
+        .await?;
     let seconds = start.elapsed().as_secs_f64();
-    Ok(Seen { seconds, history })
+    Ok(Rollout { seconds, history })
 }
 
-impl Seen {
+impl Rollout {
     /// Checks that one member was down at a time, each of them once, and that the first leader came last.
-    pub fn judge(&self, replicas: u32, leader: &str) -> Result<()> {
+    pub fn check_order(&self, replicas: u32, leader: &str) -> Result<()> {
         let replicas = usize::try_from(replicas)?;
         let down = most_down(&self.history, replicas);
         ensure!(
             down == 1,
             "{down} members were down at once:{}",
-            told(&self.history)
+            pod_history(&self.history)
         );
-        let order = turns(&self.history);
+        let order = restart_order(&self.history);
         let different: BTreeSet<&String> = order.iter().collect();
         ensure!(
             order.len() == replicas && different.len() == replicas,
@@ -211,7 +210,7 @@ impl Seen {
 }
 
 /// Returns the pods in the order in which the rollout restarted them.
-fn turns(history: &History) -> Vec<String> {
+fn restart_order(history: &History) -> Vec<String> {
     let mut order: Vec<String> = Vec::new();
     for (_, cluster) in history.clusters.all() {
         let name = cluster.metadata.name.clone().unwrap_or_default();
@@ -228,7 +227,7 @@ fn turns(history: &History) -> Vec<String> {
 }
 
 /// Formats the pods' history for a failure message.
-fn told(history: &History) -> String {
+fn pod_history(history: &History) -> String {
     let mut writes = history.pods.all();
     writes.sort_by_key(|(at, _)| *at);
     let lines = writes.iter().map(|(at, pod)| {
@@ -251,7 +250,7 @@ fn told(history: &History) -> String {
 }
 
 /// Returns the UID and node of each pod.
-async fn places(store: &Store) -> Result<BTreeMap<String, (String, String)>> {
+async fn placements(store: &Store) -> Result<BTreeMap<String, (String, String)>> {
     let pods = store.pods().await?.into_iter();
     let place = |pod: Pod| {
         let node = pod.spec.and_then(|spec| spec.node_name);

@@ -1,8 +1,8 @@
 //! Scaling. One test goes from three members to five and back, removing the leader, while a drain waits for each
 //! change. Another goes through all sizes and changes its target midway.
 
-use crate::cluster::store::{READY_LIMIT, Store, is_ready};
-use crate::tests::Story;
+use crate::cluster::store::{READY_TIMEOUT, Store, is_ready};
+use crate::tests::TestContext;
 use crate::tests::operator::plugin::Plugin;
 use crate::tests::support::availability::always_quorate;
 use crate::tests::support::fixtures::loaded;
@@ -15,28 +15,28 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use std::time::{Duration, Instant};
 
-const ASK_AGAIN: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-pub async fn out_and_in(story: Story) -> Result<()> {
-    let (store, load) = loaded(&story, 3).await?;
-    let plugin = Plugin::of(&story).await?;
+pub async fn out_and_in(test: TestContext) -> Result<()> {
+    let (store, load) = loaded(&test, 3).await?;
+    let plugin = Plugin::of(&test).await?;
     for (replicas, name) in [(5, "scale_3_to_5"), (3, "scale_5_to_3")] {
         let mut victim = None;
         if replicas == 3 {
             let first = first_victim(&store).await?;
-            plugin.hand_over(&store, &first).await?;
-            load.goes_on(50).await?;
+            plugin.switchover_to(&store, &first).await?;
+            load.await_creates(50).await?;
             victim = Some(first);
         }
         load.take_gap_ms();
-        let quiet = quiet_node(&store).await?;
+        let target = drain_target(&store).await?;
         // The drain cordons the node too, but later. Until then a new member's volume could be bound to this
         // node for good.
-        story.cluster.kubectl(&["cordon", &quiet.node]).await?;
-        let drained = scale_and_drain(&story, &store, replicas, name, &quiet).await;
-        story.cluster.kubectl(&["uncordon", &quiet.node]).await?;
+        test.cluster.kubectl(&["cordon", &target.node]).await?;
+        let drained = scale_and_drain(&test, &store, replicas, name, &target).await;
+        test.cluster.kubectl(&["uncordon", &target.node]).await?;
         drained?;
-        let healed = store.healed(replicas, READY_LIMIT).await?;
+        let healed = store.healed(replicas, READY_TIMEOUT).await?;
         let status = healed.status.context("a healed cluster has a status")?;
         let voters = status.membership.as_ref();
         let voters = voters.map_or(0, |membership| membership.voters.len());
@@ -51,34 +51,33 @@ pub async fn out_and_in(story: Story) -> Result<()> {
             "the leader {victim:?} should have been removed, and these members are left: {:?}",
             status.members
         );
-        load.goes_on(50).await?;
+        load.await_creates(50).await?;
         let gap = load.take_gap_ms();
-        story.figures.add(&format!("{name}_write_gap_ms"), gap);
+        test.measurements.add(&format!("{name}_write_gap_ms"), gap);
     }
     load.finish().await.map(drop)
 }
 
 /// Scales from one member to seven and back to one. On the way back the target changes half-way.
-pub async fn all_sizes(story: Story) -> Result<()> {
-    let (store, load) = loaded(&story, 1).await?;
+pub async fn all_sizes(test: TestContext) -> Result<()> {
+    let (store, load) = loaded(&test, 1).await?;
     for replicas in [3, 5, 7] {
         resize(&store, replicas).await?;
-        store.healed(replicas, READY_LIMIT).await?;
-        load.goes_on(50).await?;
+        store.healed(replicas, READY_TIMEOUT).await?;
+        load.await_creates(50).await?;
     }
     resize(&store, 3).await?;
     let is_begun = |cluster: &TaskStoreCluster| operation(cluster).is_some();
     store
-        .until("the scaling begins", READY_LIMIT, is_begun)
+        .until("the scaling begins", READY_TIMEOUT, is_begun)
         .await?;
     for replicas in [7, 5, 3, 1] {
         resize(&store, replicas).await?;
-        store.healed(replicas, READY_LIMIT).await?;
+        store.healed(replicas, READY_TIMEOUT).await?;
         pods_left(&store, usize::try_from(replicas)?).await?;
-        load.goes_on(50).await?;
+        load.await_creates(50).await?;
     }
-    story
-        .figures
+    test.measurements
         .add("all_sizes_write_gap_ms", load.take_gap_ms());
     load.finish().await.map(drop)
 }
@@ -96,53 +95,53 @@ pub async fn pods_left(store: &Store, wanted: usize) -> Result<()> {
             if pods == wanted {
                 return Ok(());
             }
-            tokio::time::sleep(ASK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
-    tokio::time::timeout(READY_LIMIT, gone)
+    tokio::time::timeout(READY_TIMEOUT, gone)
         .await
         .with_context(|| format!("there are never exactly {wanted} pods"))?
 }
 
 async fn scale_and_drain(
-    story: &Story,
+    test: &TestContext,
     store: &Store,
     replicas: i32,
     name: &str,
-    quiet: &Quiet,
+    target: &DrainTarget,
 ) -> Result<()> {
     let history = History::start(store).await?;
     let start = Instant::now();
     let resource = format!("taskstorecluster/{}", store.name);
     let size = format!("--replicas={replicas}");
-    story.kubectl(&["scale", &resource, &size]).await?;
+    test.kubectl(&["scale", &resource, &size]).await?;
     let (begun, _) = history
         .clusters
-        .first("the scaling begins", READY_LIMIT, |_, cluster| {
+        .first("the scaling begins", READY_TIMEOUT, |_, cluster| {
             cluster.spec.replicas == replicas && operation(cluster).is_some()
         })
         .await?;
     let id = store.get().await?.status.and_then(|status| status.identity);
     let id = id.context("no identity")?.cluster_id;
-    let drain = drain(story, &quiet.node, &id)?;
+    let drain = drain(test, &target.node, &id)?;
     let (ended, _) = history
         .clusters
-        .first("the scaling ends", READY_LIMIT, |at, cluster| {
+        .first("the scaling ends", READY_TIMEOUT, |at, cluster| {
             at > begun && operation(cluster).is_none()
         })
         .await?;
     let seconds = start.elapsed().as_secs_f64();
-    story.figures.add(&format!("{name}_seconds"), seconds);
+    test.measurements.add(&format!("{name}_seconds"), seconds);
     // The drain may still need some retries of kubectl, and the end of a pod.
-    let refusals = tokio::time::timeout(READY_LIMIT, drain)
+    let rejections = tokio::time::timeout(READY_TIMEOUT, drain)
         .await
         .context("the drain does not end by itself")???;
-    let figure = format!("{name}_evictions_refused");
-    story.figures.add(&figure, refusals as f64);
+    let measurement = format!("{name}_evictions_refused");
+    test.measurements.add(&measurement, rejections as f64);
     let (granted, _) = history
         .pods
-        .first("the pod is evicted", READY_LIMIT, |_, pod| {
-            leaves(pod, &quiet.pod_uid)
+        .first("the pod is evicted", READY_TIMEOUT, |_, pod| {
+            leaves(pod, &target.pod_uid)
         })
         .await?;
     let closed = |(at, budget): &(u64, PodDisruptionBudget)| {
@@ -154,19 +153,19 @@ async fn scale_and_drain(
         budgets(&history)
     );
     always_quorate(&history)?;
-    judge(store, &history, quiet, begun, granted)
+    check_no_eviction_during_change(store, &history, target, begun, granted)
 }
 
 /// Starts `kubectl drain`, which tries again until everything is evicted. The task returns how often it was
 /// rejected.
 fn drain(
-    story: &Story,
+    test: &TestContext,
     node: &str,
     cluster_id: &str,
 ) -> Result<tokio::task::JoinHandle<Result<usize>>> {
     // The selector leaves the pods of other tests where they are.
     let selector = format!("--pod-selector={}={cluster_id}", label::CLUSTER_ID);
-    let mut command = story.cluster.kubectl_command(&[
+    let mut command = test.cluster.kubectl_command(&[
         "drain",
         node,
         &selector,
@@ -179,19 +178,25 @@ fn drain(
     let child = command.spawn().context("start kubectl drain")?;
     Ok(tokio::spawn(async move {
         let done = child.wait_with_output().await?;
-        let said = String::from_utf8_lossy(&done.stderr);
-        ensure!(done.status.success(), "kubectl drain failed: {said}");
-        Ok(said.matches("will retry after").count())
+        let reported = String::from_utf8_lossy(&done.stderr);
+        ensure!(done.status.success(), "kubectl drain failed: {reported}");
+        Ok(reported.matches("will retry after").count())
     }))
 }
 
 /// Checks that a pod that stays was not evicted while the voters changed. The status says that an operation has
 /// ended before the budget opens, so the last status before an eviction is granted names no operation.
-fn judge(store: &Store, history: &History, quiet: &Quiet, begun: u64, granted: u64) -> Result<()> {
+fn check_no_eviction_during_change(
+    store: &Store,
+    history: &History,
+    target: &DrainTarget,
+    begun: u64,
+    granted: u64,
+) -> Result<()> {
     ensure!(
         granted > begun,
         "{} was evicted before the change",
-        quiet.pod
+        target.pod
     );
     let clusters = history.clusters.all();
     let before = clusters.iter().rev().find(|(at, _)| *at < granted);
@@ -202,7 +207,7 @@ fn judge(store: &Store, history: &History, quiet: &Quiet, begun: u64, granted: u
     let leaving = job
         .members
         .iter()
-        .any(|member| names::pod(&store.name, *member) == quiet.pod);
+        .any(|member| names::pod(&store.name, *member) == target.pod);
     if job.kind == OperationKind::ScaleIn && leaving {
         return Ok(());
     }
@@ -210,14 +215,14 @@ fn judge(store: &Store, history: &History, quiet: &Quiet, begun: u64, granted: u
     let pod = pods
         .iter()
         .rev()
-        .find(|(at, pod)| *at < granted && pod.metadata.uid.as_ref() == Some(&quiet.pod_uid));
+        .find(|(at, pod)| *at < granted && pod.metadata.uid.as_ref() == Some(&target.pod_uid));
     // A pod that is not Ready protects nothing, so the API server always grants its eviction.
     let Some((_, pod)) = pod.filter(|(_, pod)| is_ready(pod)) else {
         return Ok(());
     };
     bail!(
         "{} was evicted at {granted}, in {before:?}\nits labels: {:?}\nits conditions: {:?}\nbudgets: {}",
-        quiet.pod,
+        target.pod,
         pod.metadata.labels,
         pod.status
             .as_ref()
@@ -253,17 +258,17 @@ fn operation(cluster: &TaskStoreCluster) -> Option<&Operation> {
 /// most members.
 async fn first_victim(store: &Store) -> Result<String> {
     let members = store.get().await?.status.context("no status")?.members;
-    let beside = |one: &MemberStatus| {
+    let zone_size = |one: &MemberStatus| {
         members
             .iter()
             .filter(|other| other.zone == one.zone)
             .count()
     };
-    let victim = members.iter().max_by_key(|one| (beside(one), one.id));
+    let victim = members.iter().max_by_key(|one| (zone_size(one), one.id));
     Ok(victim.context("there is no member")?.pod.clone())
 }
 
-struct Quiet {
+struct DrainTarget {
     node: String,
     pod: String,
     pod_uid: String,
@@ -271,7 +276,7 @@ struct Quiet {
 
 /// Returns the node of a member that does not lead and will stay. It prefers nodes with a single member and the
 /// oldest member, because scaling in removes the newest ones.
-async fn quiet_node(store: &Store) -> Result<Quiet> {
+async fn drain_target(store: &Store) -> Result<DrainTarget> {
     let leader = store.leader().await?;
     let status = store.get().await?.status.context("no status")?;
     let on = |node: &Option<String>| {
@@ -285,7 +290,7 @@ async fn quiet_node(store: &Store) -> Result<Quiet> {
         .min_by_key(|member| (on(&member.node), member.id))
         .context("no member but the leader runs")?;
     let pod = store.pods_api().get(&member.pod).await?;
-    Ok(Quiet {
+    Ok(DrainTarget {
         node: member.node.clone().unwrap_or_default(),
         pod: member.pod.clone(),
         pod_uid: pod.metadata.uid.context("a pod has a UID")?,

@@ -1,7 +1,7 @@
 //! The Service, certificate and pod labels for external clients follow the spec.
 
-use crate::cluster::store::{READY_LIMIT, Store};
-use crate::tests::Story;
+use crate::cluster::store::{READY_TIMEOUT, Store};
+use crate::tests::TestContext;
 use crate::tests::support::fixtures::small;
 use anyhow::{Context, Result, ensure};
 use crds::names::client_service;
@@ -14,16 +14,16 @@ use tokio::time::timeout;
 const HOST: &str = "tasks.example.org";
 const NOTE: &str = "example.org/balancer";
 
-pub async fn to_clients_outside(story: Story) -> Result<()> {
+pub async fn external_clients(test: TestContext) -> Result<()> {
     let asked = format!(
         "  service: {{ type: NodePort, annotations: {{ {NOTE}: internal }} }}
   tls: {{ hostNames: [{HOST}] }}
   podMetadata: {{ labels: {{ team: blue }} }}
 "
     );
-    let store = Store::open(&story.cluster, &story.namespace, "store").await?;
-    story.apply(&(small(&store.name, 1) + &asked)).await?;
-    store.ready(1, READY_LIMIT).await?;
+    let store = Store::open(&test.cluster, &test.namespace, "store").await?;
+    test.apply(&(small(&store.name, 1) + &asked)).await?;
+    store.ready(1, READY_TIMEOUT).await?;
     for pod in store.pods().await? {
         let team = pod.metadata.labels.and_then(|mut all| all.remove("team"));
         ensure!(
@@ -70,7 +70,7 @@ async fn becomes(store: &Store, kind: &str, note: Option<&str>) -> Result<()> {
     };
     let name = client_service(&store.name);
     let changed = await_condition(services, &name, is_as_asked);
-    let changed = timeout(READY_LIMIT, changed).await;
+    let changed = timeout(READY_TIMEOUT, changed).await;
     changed.with_context(|| format!("the Service does not become a {kind} with {note:?}"))??;
     Ok(())
 }

@@ -1,10 +1,10 @@
 //! Sidecar mode: crashing or updating the app must not restart a member or remove a voter.
 
 use crate::cluster::local;
-use crate::cluster::store::{READY_LIMIT, Store, is_ready, says};
+use crate::cluster::store::{READY_TIMEOUT, Store, has_reason, is_ready};
 use crate::release::images;
-use crate::tests::Story;
-use crate::tests::security::rbac::refused;
+use crate::tests::TestContext;
+use crate::tests::security::rbac::expect_rejection;
 use crate::tests::support::load::Load;
 use anyhow::{Context, Result, ensure};
 use crds::names::{self, MEMBER_CONTAINER};
@@ -22,47 +22,45 @@ const APP: &str = "app";
 /// The queue in which each pod's init container creates a task, under the pod's name.
 const STARTED: &str = "started";
 
-/// Kills the app's process beside every member, changes the app's image, and deletes the leader's pod.
-pub async fn app_crashes_and_changes(story: Story) -> Result<()> {
+/// Kills the app's process in every pod, changes the app's image, and deletes the leader's pod.
+pub async fn app_crashes_and_changes(test: TestContext) -> Result<()> {
     let product = images::product().await?;
     let other = images::again(&product.node).await?;
-    story.cluster.load(&other.archive).await?;
-    let store = Store::open(&story.cluster, &story.namespace, "store").await?;
+    test.cluster.load(&other.archive).await?;
+    let store = Store::open(&test.cluster, &test.namespace, "store").await?;
     let start = Instant::now();
-    story
-        .apply(&beside(&store.name, &product.node.reference).to_string())
+    test.apply(&sidecar_cluster(&store.name, &product.node.reference).to_string())
         .await?;
-    store.healed(3, READY_LIMIT).await?;
+    store.healed(3, READY_TIMEOUT).await?;
     let seconds = start.elapsed().as_secs_f64();
-    story.figures.add("sidecar_ready_seconds", seconds);
+    test.measurements.add("sidecar_ready_seconds", seconds);
     let client = store.client().await?;
-    let told = told(&client).await?;
+    let started = started_count(&client).await?;
     ensure!(
-        told == 3,
-        "{told} of 3 init containers have created their task"
+        started == 3,
+        "{started} of 3 init containers have created their task"
     );
     let load = Load::start(&store, "load").await?;
-    load.goes_on(100).await?;
+    load.await_creates(100).await?;
 
     let (members, voters) = (members(&store).await?, membership(&store).await?);
     load.take_gap_ms();
     for pod in store.pods().await? {
         crash_app(&store, &pod).await?;
     }
-    store.healed(3, READY_LIMIT).await?;
-    untouched(&store, &members, &voters, "the app crashed").await?;
+    store.healed(3, READY_TIMEOUT).await?;
+    check_untouched(&store, &members, &voters, "the app crashed").await?;
 
     let start = Instant::now();
     let template = template(&product.node.reference, &other.reference);
     store
         .patch(&json!({ "template": template }).to_string())
         .await?;
-    store.healed(3, READY_LIMIT).await?;
+    store.healed(3, READY_TIMEOUT).await?;
     let seconds = start.elapsed().as_secs_f64();
-    story
-        .figures
+    test.measurements
         .add("sidecar_app_image_change_seconds", seconds);
-    untouched(&store, &members, &voters, "the app's image changed").await?;
+    check_untouched(&store, &members, &voters, "the app's image changed").await?;
     for pod in store.pods().await? {
         let spec = pod.spec.as_ref().context("a pod has a spec")?;
         let image = spec.containers[0].image.as_deref();
@@ -73,29 +71,29 @@ pub async fn app_crashes_and_changes(story: Story) -> Result<()> {
         );
     }
     let gap = load.take_gap_ms();
-    story.figures.add("sidecar_app_trouble_write_gap_ms", gap);
+    test.measurements
+        .add("sidecar_app_trouble_write_gap_ms", gap);
 
-    load.goes_on(50).await?;
+    load.await_creates(50).await?;
     load.take_gap_ms();
     let leader = store.leader().await?;
     store.delete_pod(&leader).await?;
-    store.healed(3, READY_LIMIT).await?;
+    store.healed(3, READY_TIMEOUT).await?;
     let gap = load.take_gap_ms();
-    story
-        .figures
+    test.measurements
         .add("sidecar_leader_pod_deleted_write_gap_ms", gap);
     ensure!(
         membership(&store).await?.voters == voters.voters,
         "the voters changed from {:?}",
         voters.voters
     );
-    load.goes_on(50).await?;
+    load.await_creates(50).await?;
     load.finish().await?;
-    rules_count(&store).await
+    enable_access_rules(&store).await
 }
 
 /// Enables access rules, which gives each pod a token. The app and init containers must keep working.
-async fn rules_count(store: &Store) -> Result<()> {
+async fn enable_access_rules(store: &Store) -> Result<()> {
     let account = names::service_account(&store.name);
     let rule = json!({
         "to": [{"serviceAccount": account}], "may": ["Create", "Work", "Read"],
@@ -105,13 +103,15 @@ async fn rules_count(store: &Store) -> Result<()> {
         .patch(&json!({"access": {"rules": [rule]}}).to_string())
         .await?;
     for reason in [Reason::RulesWaitForPods, Reason::RulesCount] {
-        let told = |cluster: &_| says(cluster, ConditionType::AccessReady, reason);
-        store.until(reason.as_str(), READY_LIMIT, told).await?;
+        let is_reported = |cluster: &_| has_reason(cluster, ConditionType::AccessReady, reason);
+        store
+            .until(reason.as_str(), READY_TIMEOUT, is_reported)
+            .await?;
     }
-    refused(&store.client().await?, "TOKEN_MISSING").await?;
-    store.healed(3, READY_LIMIT).await?;
+    expect_rejection(&store.client().await?, "TOKEN_MISSING").await?;
+    store.healed(3, READY_TIMEOUT).await?;
     store.delete_pod(&store.leader().await?).await?;
-    store.healed(3, READY_LIMIT).await.map(drop)
+    store.healed(3, READY_TIMEOUT).await.map(drop)
 }
 
 /// Returns a pod template whose init container creates one task, and whose app works on its local member as
@@ -150,7 +150,7 @@ fn template(init_image: &str, image: &str) -> Value {
     }})
 }
 
-fn beside(name: &str, image: &str) -> Value {
+fn sidecar_cluster(name: &str, image: &str) -> Value {
     json!({
         "apiVersion": "taskstore.dev/v1alpha1",
         "kind": "TaskStoreCluster",
@@ -164,7 +164,7 @@ fn beside(name: &str, image: &str) -> Value {
     })
 }
 
-async fn told(client: &TaskStoreClient) -> Result<u64> {
+async fn started_count(client: &TaskStoreClient) -> Result<u64> {
     let request = v1::QueueStatsRequest {
         namespace: "apps".to_owned(),
         queue: STARTED.to_owned(),
@@ -190,7 +190,7 @@ async fn crash_app(store: &Store, pod: &Pod) -> Result<()> {
         })
     };
     timeout(
-        READY_LIMIT,
+        READY_TIMEOUT,
         await_condition(store.pods_api(), &name, is_back),
     )
     .await
@@ -216,7 +216,7 @@ async fn membership(store: &Store) -> Result<Membership> {
 
 /// Checks that the members' containers are the same and were never restarted, and that the membership has not
 /// changed.
-async fn untouched(
+async fn check_untouched(
     store: &Store,
     before: &BTreeMap<String, (Option<String>, i32)>,
     voters: &Membership,

@@ -2,9 +2,9 @@
 //! at the first member.
 
 use super::rollout::{image_in, roll, volumes};
-use crate::cluster::store::{READY_LIMIT, says};
+use crate::cluster::store::{READY_TIMEOUT, has_reason};
 use crate::release::images;
-use crate::tests::Story;
+use crate::tests::TestContext;
 use crate::tests::security::rbac::claim;
 use crate::tests::support::availability::most_down;
 use crate::tests::support::fixtures::loaded;
@@ -17,29 +17,31 @@ use taskstore_api::Pem;
 
 /// The feature level increases only after the last member is upgraded. The old image then fails, and the new one
 /// recovers.
-pub async fn next_and_back(story: Story) -> Result<()> {
+pub async fn next_and_back(test: TestContext) -> Result<()> {
     let next = images::next_version().await?;
-    story.cluster.load(&next.archive).await?;
-    let (store, load) = loaded(&story, 3).await?;
-    let told = |cluster: &TaskStoreCluster| level(cluster).is_some();
-    let before = store.until("a feature level", READY_LIMIT, told).await?;
+    test.cluster.load(&next.archive).await?;
+    let (store, load) = loaded(&test, 3).await?;
+    let has_level = |cluster: &TaskStoreCluster| level(cluster).is_some();
+    let before = store
+        .until("a feature level", READY_TIMEOUT, has_level)
+        .await?;
     let leader = store.leader().await?;
     load.take_gap_ms();
     let to_next = format!(r#"{{"image": "{}"}}"#, next.reference);
     let seen = roll(&store, 3, &to_next).await?;
     let has_risen = |cluster: &TaskStoreCluster| level(cluster) > level(&before);
     store
-        .until("a higher feature level", READY_LIMIT, has_risen)
+        .until("a higher feature level", READY_TIMEOUT, has_risen)
         .await?;
     // Without access rules, no feature level requires a token.
     let ca = Pem::Text(store.ca_pem().await?);
     for client in store.client_of_each(&ca).await? {
         client.claim(claim(0)).await?;
     }
-    let (figures, gap) = (&story.figures, load.take_gap_ms());
-    figures.add("next_version_seconds", seen.seconds);
-    figures.add("next_version_write_gap_ms", gap);
-    seen.judge(3, &leader)?;
+    let (measurements, gap) = (&test.measurements, load.take_gap_ms());
+    measurements.add("next_version_seconds", seen.seconds);
+    measurements.add("next_version_write_gap_ms", gap);
+    seen.check_order(3, &leader)?;
     let is_early = |cluster: &TaskStoreCluster| {
         let status = cluster.status.as_ref();
         has_risen(cluster) && status.is_some_and(|status| status.operation.is_some())
@@ -52,13 +54,13 @@ pub async fn next_and_back(story: Story) -> Result<()> {
 
     let history = History::start(&store).await?;
     store.patch(r#"{"image": null}"#).await?;
-    let is_held = |cluster: &TaskStoreCluster| {
-        says(cluster, ConditionType::Progressing, Reason::MemberTooOld)
+    let is_blocked = |cluster: &TaskStoreCluster| {
+        has_reason(cluster, ConditionType::Progressing, Reason::MemberTooOld)
     };
-    let held = store
-        .until("a condition says why", READY_LIMIT, is_held)
+    let blocked = store
+        .until("a condition says why", READY_TIMEOUT, is_blocked)
         .await?;
-    load.goes_on(100).await?;
+    load.await_creates(100).await?;
     let is_older = |pod: &_| image_in(pod) != Some(next.reference.as_str());
     let older = store
         .pods()
@@ -67,7 +69,7 @@ pub async fn next_and_back(story: Story) -> Result<()> {
         .filter(|pod| is_older(pod))
         .count();
     ensure!(older == 1, "{older} members got the older image");
-    let members = held.status.unwrap_or_default().members;
+    let members = blocked.status.unwrap_or_default().members;
     let healths: Vec<Health> = members.iter().map(|member| member.health).collect();
     ensure!(
         healths.contains(&Health::TooOld)
@@ -77,9 +79,9 @@ pub async fn next_and_back(story: Story) -> Result<()> {
 
     let start = Instant::now();
     store.patch(&to_next).await?;
-    store.healed(3, READY_LIMIT).await?;
-    figures.add("older_version_fixed_seconds", start.elapsed().as_secs_f64());
-    figures.add("older_version_write_gap_ms", load.take_gap_ms());
+    store.healed(3, READY_TIMEOUT).await?;
+    measurements.add("older_version_fixed_seconds", start.elapsed().as_secs_f64());
+    measurements.add("older_version_write_gap_ms", load.take_gap_ms());
     let after = store.get().await?;
     ensure!(
         volumes(&after) == volumes(&before) && has_risen(&after),

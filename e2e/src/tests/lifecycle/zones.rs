@@ -1,7 +1,7 @@
 //! Members are spread over nodes without zone labels, as on most local clusters and bare metal.
 
-use crate::cluster::store::{READY_LIMIT, Store};
-use crate::tests::Story;
+use crate::cluster::store::{READY_TIMEOUT, Store};
+use crate::tests::TestContext;
 use crate::tests::support::fixtures::small;
 use anyhow::{Result, ensure};
 use k8s_openapi::api::core::v1::Node;
@@ -12,8 +12,8 @@ const ZONE: &str = "topology.kubernetes.io/zone";
 
 /// Takes the zone labels off all nodes, creates stores that prefer and that require to be spread, and puts the
 /// labels back.
-pub async fn spread_without_zones(story: Story) -> Result<()> {
-    let nodes: Api<Node> = Api::all(story.cluster.client().await?);
+pub async fn spread_without_zones(test: TestContext) -> Result<()> {
+    let nodes: Api<Node> = Api::all(test.cluster.client().await?);
     let mut zones = Vec::new();
     for node in nodes.list(&ListParams::default()).await? {
         let zone = node.metadata.labels.and_then(|mut all| all.remove(ZONE));
@@ -21,30 +21,30 @@ pub async fn spread_without_zones(story: Story) -> Result<()> {
     }
     let spread = async {
         for (node, _) in &zones {
-            label(&story, node, &format!("{ZONE}-")).await?;
+            label(&test, node, &format!("{ZONE}-")).await?;
         }
-        one_on_each_node(&story).await
+        one_on_each_node(&test).await
     };
     let spread = spread.await;
     let mut put_back = Ok(());
     for (node, zone) in &zones {
-        put_back = put_back.and(label(&story, node, &format!("{ZONE}={zone}")).await);
+        put_back = put_back.and(label(&test, node, &format!("{ZONE}={zone}")).await);
     }
     spread.and(put_back)
 }
 
-async fn label(story: &Story, node: &str, change: &str) -> Result<()> {
+async fn label(test: &TestContext, node: &str, change: &str) -> Result<()> {
     let label = ["label", "--overwrite", "node", node, change];
-    story.cluster.kubectl(&label).await.map(drop)
+    test.cluster.kubectl(&label).await.map(drop)
 }
 
-async fn one_on_each_node(story: &Story) -> Result<()> {
+async fn one_on_each_node(test: &TestContext) -> Result<()> {
     let required = small("required", 3) + "  scheduling: { spread: Required }\n";
-    story.apply(&small("soft", 3)).await?;
-    story.apply(&required).await?;
+    test.apply(&small("soft", 3)).await?;
+    test.apply(&required).await?;
     for name in ["soft", "required"] {
-        let store = Store::open(&story.cluster, &story.namespace, name).await?;
-        store.ready(3, READY_LIMIT).await?;
+        let store = Store::open(&test.cluster, &test.namespace, name).await?;
+        store.ready(3, READY_TIMEOUT).await?;
         let pods = store.pods().await?.into_iter();
         let nodes: BTreeSet<String> = pods.filter_map(|pod| pod.spec?.node_name).collect();
         ensure!(

@@ -1,7 +1,7 @@
 //! Kills the active operator at several points of a bootstrap. The next operator must finish it.
 
-use crate::cluster::store::{self, KUBECTL_LIMIT, READY_LIMIT, Store};
-use crate::tests::Story;
+use crate::cluster::store::{self, KUBECTL_TIMEOUT, READY_TIMEOUT, Store};
+use crate::tests::TestContext;
 use crate::tests::support::fixtures::small;
 use crate::tests::support::load::Load;
 use anyhow::{Result, ensure};
@@ -21,16 +21,16 @@ const MOMENTS: [Moment; 4] = [
     }),
 ];
 
-pub async fn operator_killed(story: Story) -> Result<()> {
+pub async fn operator_killed(test: TestContext) -> Result<()> {
     for (name, moment) in MOMENTS {
-        let store = Store::open(&story.cluster, &story.namespace, name).await?;
+        let store = Store::open(&test.cluster, &test.namespace, name).await?;
         let start = Instant::now();
-        story.apply(&small(name, 3)).await?;
-        store.until(name, READY_LIMIT, moment).await?;
-        store::kill_operator(&story.cluster, &store.kube).await?;
+        test.apply(&small(name, 3)).await?;
+        store.until(name, READY_TIMEOUT, moment).await?;
+        store::kill_operator(&test.cluster, &store.kube).await?;
         let before = identity(&store.get().await?).cloned();
-        let ready = store.ready(3, READY_LIMIT).await?;
-        story.figures.add(
+        let ready = store.ready(3, READY_TIMEOUT).await?;
+        test.measurements.add(
             &format!("operator_killed_when_{name}_ready_seconds"),
             start.elapsed().as_secs_f64(),
         );
@@ -40,10 +40,9 @@ pub async fn operator_killed(story: Story) -> Result<()> {
             "{name}: the identity changed from {before:?} to {after:?}"
         );
         let load = Load::start(&store, "load").await?;
-        load.goes_on(100).await?;
+        load.await_creates(100).await?;
         load.finish().await?;
-        story
-            .kubectl(&["delete", "taskstorecluster", name, KUBECTL_LIMIT])
+        test.kubectl(&["delete", "taskstorecluster", name, KUBECTL_TIMEOUT])
             .await?;
     }
     Ok(())

@@ -5,8 +5,8 @@
 use crate::cluster::audit::{Audit, READS, Request};
 use crate::cluster::install;
 use crate::cluster::metrics::{self, Metrics};
-use crate::cluster::store::{READY_LIMIT, Store, is_ready, says};
-use crate::tests::Story;
+use crate::cluster::store::{READY_TIMEOUT, Store, has_reason, is_ready};
+use crate::tests::TestContext;
 use crate::tests::lifecycle::scale::pods_left;
 use crate::tests::support::fixtures::loaded;
 use anyhow::{Context, Result, ensure};
@@ -18,13 +18,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::timeout;
 
-const ASK_AGAIN: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-pub async fn broken(story: Story) -> Result<()> {
-    let (store, load) = loaded(&story, 5).await?;
+pub async fn broken_while_paused(test: TestContext) -> Result<()> {
+    let (store, load) = loaded(&test, 5).await?;
     let before = store.pods().await?;
     store.patch(r#"{"replicas": 3}"#).await?;
-    store.healed(3, READY_LIMIT).await?;
+    store.healed(3, READY_TIMEOUT).await?;
     pods_left(&store, 3).await?;
     let left = store.pods().await?;
     let is_left = |pod: &&Pod| {
@@ -37,15 +37,16 @@ pub async fn broken(story: Story) -> Result<()> {
 
     store.patch(r#"{"paused": true}"#).await?;
     store
-        .until("a condition reports the pause", READY_LIMIT, |cluster| {
-            says(cluster, ConditionType::Paused, Reason::PausedBySpec)
+        .until("a condition reports the pause", READY_TIMEOUT, |cluster| {
+            has_reason(cluster, ConditionType::Paused, Reason::PausedBySpec)
         })
         .await?;
     let audit = Audit::from_now()?;
     let paused = store.get().await?.metadata.resource_version;
-    let told = told(&store).await?;
+    let requests = admin_requests(&store).await?;
     let pods = store.pods_api();
-    pods.create(&PostParams::default(), &again(removed)).await?;
+    pods.create(&PostParams::default(), &stale_copy(removed))
+        .await?;
     let budgets: Api<PodDisruptionBudget> = Api::namespaced(store.kube.clone(), &store.namespace);
     let budget = names::disruption_budget(&store.name);
     budgets.delete(&budget, &DeleteParams::default()).await?;
@@ -54,7 +55,7 @@ pub async fn broken(story: Story) -> Result<()> {
     let leads = members.iter().find(|member| member.pod == leader);
     let leads = leads.context("the leader is no member")?;
     pods.delete(&leader, &DeleteParams::default()).await?;
-    load.goes_on(100).await?;
+    load.await_creates(100).await?;
     // Without its certificate the leader's pod cannot come back. Without the Service members do not find each
     // other.
     let secrets: Api<Secret> = Api::namespaced(store.kube.clone(), &store.namespace);
@@ -63,18 +64,18 @@ pub async fn broken(story: Story) -> Result<()> {
     let service = names::peer_service(&store.name);
     secrets.delete(&secret, &DeleteParams::default()).await?;
     services.delete(&service, &DeleteParams::default()).await?;
-    load.goes_on(100).await?;
+    load.await_creates(100).await?;
     finds_no_certificate(&store, &name).await?;
-    nothing_written(&audit, &story.namespace)?;
+    nothing_written(&audit, &test.namespace)?;
     ensure!(
         store.get().await?.metadata.resource_version == paused,
         "the status of a paused cluster has changed"
     );
-    nobody_told(&told, &self::told(&store).await?)?;
+    check_no_admin_requests(&requests, &admin_requests(&store).await?)?;
 
     store.patch(r#"{"paused": false}"#).await?;
     store.pod_gone(&name).await?;
-    store.healed(3, READY_LIMIT).await?;
+    store.healed(3, READY_TIMEOUT).await?;
     budgets
         .get(&budget)
         .await
@@ -87,7 +88,7 @@ pub async fn broken(story: Story) -> Result<()> {
 }
 
 /// Returns the removed pod as a stale operator would recreate it.
-fn again(removed: &Pod) -> Pod {
+fn stale_copy(removed: &Pod) -> Pod {
     let was = &removed.metadata;
     Pod {
         metadata: ObjectMeta {
@@ -115,11 +116,11 @@ async fn finds_no_certificate(store: &Store, pod: &str) -> Result<()> {
             .items
             .is_empty()
         {
-            tokio::time::sleep(ASK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok::<_, kube::Error>(())
     };
-    timeout(READY_LIMIT, failed)
+    timeout(READY_TIMEOUT, failed)
         .await
         .with_context(|| format!("{pod} does not fail to mount its certificate"))??;
     let found = store.pods_api().get(pod).await?;
@@ -129,17 +130,17 @@ async fn finds_no_certificate(store: &Store, pod: &str) -> Result<()> {
 }
 
 /// Returns each Ready member's admin request counters.
-async fn told(store: &Store) -> Result<BTreeMap<String, Metrics>> {
-    let mut told = BTreeMap::new();
+async fn admin_requests(store: &Store) -> Result<BTreeMap<String, Metrics>> {
+    let mut requests = BTreeMap::new();
     for pod in store.pods().await?.iter().filter(|pod| is_ready(pod)) {
         let name = pod.metadata.name.clone().unwrap_or_default();
         let metrics = metrics::of_member(store, &name).await?;
-        told.insert(name, metrics::orders(metrics));
+        requests.insert(name, metrics::admin_requests(metrics));
     }
-    Ok(told)
+    Ok(requests)
 }
 
-fn nobody_told(
+fn check_no_admin_requests(
     before: &BTreeMap<String, Metrics>,
     after: &BTreeMap<String, Metrics>,
 ) -> Result<()> {
@@ -147,29 +148,29 @@ fn nobody_told(
         after.len() >= 2,
         "at least two members should keep serving, and these do: {after:?}"
     );
-    for (pod, told) in after {
+    for (pod, requests) in after {
         ensure!(
-            !told.is_empty() && before.get(pod) == Some(told),
-            "in a paused cluster {pod} received an admin request: {before:?}, then {told:?}"
+            !requests.is_empty() && before.get(pod) == Some(requests),
+            "in a paused cluster {pod} received an admin request: {before:?}, then {requests:?}"
         );
     }
     Ok(())
 }
 
 fn nothing_written(audit: &Audit, namespace: &str) -> Result<()> {
-    let place = format!("/namespaces/{namespace}/");
-    let heard = audit.of_namespace(install::NAMESPACE)?;
+    let prefix = format!("/namespaces/{namespace}/");
+    let audited = audit.of_namespace(install::NAMESPACE)?;
     let is_write = |request: &&Request| {
-        request.uri.contains(&place) && !READS.contains(&request.verb.as_str())
+        request.uri.contains(&prefix) && !READS.contains(&request.verb.as_str())
     };
-    let mut writes = heard.iter().filter(is_write).peekable();
+    let mut writes = audited.iter().filter(is_write).peekable();
     // A busy API server logs the write that reports the pause only after others have seen its result.
     writes.next_if(|first| first.uri.ends_with("/status"));
-    let told: Vec<String> = writes.map(Request::to_string).collect();
+    let requests: Vec<String> = writes.map(Request::to_string).collect();
     ensure!(
-        told.is_empty(),
+        requests.is_empty(),
         "in a paused cluster the operator wrote:\n{}",
-        told.join("\n")
+        requests.join("\n")
     );
     Ok(())
 }

@@ -2,23 +2,23 @@
 //! permission.
 
 use crate::cluster::install::{DEPLOYMENT, NAMESPACE};
-use crate::cluster::store::{KUBECTL_LIMIT, READY_LIMIT, Store};
+use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store};
 use crate::process::{output, search_path};
 use crate::programs::{self, PLUGIN};
-use crate::tests::Story;
+use crate::tests::TestContext;
 use crate::tests::support::fixtures::loaded;
 use anyhow::{Context, Result, ensure};
 use crds::TaskStoreCluster;
 use std::future::Future;
 use std::path::PathBuf;
 
-pub async fn asked(story: Story) -> Result<()> {
-    let plugin = Plugin::of(&story).await?;
-    let (store, load) = loaded(&story, 3).await?;
+pub async fn commands(test: TestContext) -> Result<()> {
+    let plugin = Plugin::of(&test).await?;
+    let (store, load) = loaded(&test, 3).await?;
     let name = store.name.as_str();
 
     let leader = store.leader().await?;
-    let shown = plugin.says(&["status", name]).await?;
+    let shown = plugin.run(&["status", name]).await?;
     let of_leader = shown.lines().find(|line| line.contains(&leader));
     ensure!(
         of_leader.is_some_and(|line| line.contains("Voter, leads"))
@@ -27,7 +27,7 @@ pub async fn asked(story: Story) -> Result<()> {
             && shown.contains("No operation is in flight"),
         "status says:\n{shown}"
     );
-    let idle = plugin.says(&["plan", name]).await?;
+    let idle = plugin.run(&["plan", name]).await?;
     ensure!(
         idle.contains("would do nothing"),
         "at rest the plan is:\n{idle}"
@@ -35,121 +35,119 @@ pub async fn asked(story: Story) -> Result<()> {
 
     let to = follower(&store, &leader).await?;
     load.take_gap_ms();
-    plugin.hand_over(&store, &to).await?;
-    load.goes_on(50).await?;
+    plugin.switchover_to(&store, &to).await?;
+    load.await_creates(50).await?;
     let gap = load.take_gap_ms();
-    story.figures.add("switchover_write_gap_ms", gap);
+    test.measurements.add("switchover_write_gap_ms", gap);
 
     // For a paused cluster the plan only names the pause. For the same cluster without the pause it shows what
     // the operator then does.
     store.patch(r#"{"paused": true, "replicas": 5}"#).await?;
-    let paused = plugin.says(&["plan", name]).await?;
+    let paused = plugin.run(&["plan", name]).await?;
     ensure!(
         paused.contains("PausedBySpec"),
         "while the cluster is paused, the plan is:\n{paused}"
     );
-    let next = without_operator(&story, async {
+    let next = without_operator(&test, async {
         store.patch(r#"{"paused": false}"#).await?;
-        plugin.says(&["plan", name]).await
+        plugin.run(&["plan", name]).await
     });
     let next = next.await?;
     ensure!(
         next.contains("operation: ScaleOut, step Reserve") && next.contains("reserve 2 members"),
         "for a scale to 5 the plan is:\n{next}"
     );
-    store.healed(5, READY_LIMIT).await?;
+    store.healed(5, READY_TIMEOUT).await?;
 
-    let viewer = viewer(&story).await?;
+    let viewer = viewer(&test).await?;
     let file = viewer.path().to_string_lossy();
-    let seen = plugin
-        .says(&["status", name, "--kubeconfig", &file])
-        .await?;
+    let seen = plugin.run(&["status", name, "--kubeconfig", &file]).await?;
     ensure!(
         seen.contains("5 of 5 voters Ready") && seen.contains("is not known: read the Secret"),
         "for a user with the role view, status says:\n{seen}"
     );
     let refused = plugin
-        .says(&["switchover", name, "--kubeconfig", &file])
+        .run(&["switchover", name, "--kubeconfig", &file])
         .await;
     let refused = refused
         .err()
-        .context("a user with the role view could hand over")?;
+        .context("a user with the role view could switch over")?;
     ensure!(
         format!("{refused:#}").contains("read the Secret"),
-        "a user with the role view is told {refused:#}"
+        "a user with the role view gets {refused:#}"
     );
     load.finish().await.map(drop)
 }
 
 /// The built plugin, and the test whose kubectl finds it.
 pub struct Plugin {
-    folder: PathBuf,
-    story: Story,
+    dir: PathBuf,
+    test: TestContext,
 }
 
 impl Plugin {
-    pub async fn of(story: &Story) -> Result<Self> {
+    pub async fn of(test: &TestContext) -> Result<Self> {
         Ok(Self {
-            folder: programs::compile(&[PLUGIN]).await?,
-            story: story.clone(),
+            dir: programs::compile(&[PLUGIN]).await?,
+            test: test.clone(),
         })
     }
 
     /// Returns the hash of everything that a store holds.
     pub async fn state(&self, store: &Store) -> Result<String> {
-        let shown = self.says(&["status", &store.name]).await?;
+        let shown = self.run(&["status", &store.name]).await?;
         let found = shown.lines().find_map(|line| line.split_once(", state "));
         let (_, hash) = found.with_context(|| format!("status shows no state:\n{shown}"))?;
         Ok(hash.to_owned())
     }
 
     /// Makes this member the leader. Returns once the store's status says so.
-    pub async fn hand_over(&self, store: &Store, to: &str) -> Result<()> {
+    pub async fn switchover_to(&self, store: &Store, to: &str) -> Result<()> {
         let switchover = ["switchover", &store.name, "--to", to];
-        let handed = self.says(&switchover).await?;
+        let handed = self.run(&switchover).await?;
         let leads = |cluster: &TaskStoreCluster| {
             let status = cluster.status.as_ref();
             status.and_then(|status| status.leader.as_deref()) == Some(to)
         };
-        store.until(&handed, READY_LIMIT, leads).await.map(drop)
+        store.until(&handed, READY_TIMEOUT, leads).await.map(drop)
     }
 
     /// Asks the operator to restart all members.
     pub async fn restart(&self, store: &Store) -> Result<()> {
-        self.says(&["restart", &store.name]).await.map(drop)
+        self.run(&["restart", &store.name]).await.map(drop)
     }
 
     /// Returns what `kubectl taskstore` prints in the test's namespace.
-    async fn says(&self, arguments: &[&str]) -> Result<String> {
-        let in_namespace = ["--namespace", self.story.namespace.as_str()];
+    async fn run(&self, arguments: &[&str]) -> Result<String> {
+        let in_namespace = ["--namespace", self.test.namespace.as_str()];
         let all = [&["taskstore"], arguments, &in_namespace].concat();
         let known = search_path();
-        let folders = std::env::split_paths(&known);
-        let path = std::env::join_paths(std::iter::once(self.folder.clone()).chain(folders))?;
-        output(self.story.cluster.kubectl_command(&all).env("PATH", path)).await
+        let dirs = std::env::split_paths(&known);
+        let path = std::env::join_paths(std::iter::once(self.dir.clone()).chain(dirs))?;
+        output(self.test.cluster.kubectl_command(&all).env("PATH", path)).await
     }
 }
 
 /// Does some work while no operator runs, and brings the operator back in any case.
 pub async fn without_operator<T>(
-    story: &Story,
+    test: &TestContext,
     work: impl Future<Output = Result<T>>,
 ) -> Result<T> {
     let deployment = format!("deployment/{DEPLOYMENT}");
     let scale = async |replicas: &str| {
         let replicas = format!("--replicas={replicas}");
         let scale = ["--namespace", NAMESPACE, "scale", &deployment, &replicas];
-        story.cluster.kubectl(&scale).await
+        test.cluster.kubectl(&scale).await
     };
     let replicas = ["get", &deployment, "-o", "jsonpath={.spec.replicas}"];
     let replicas = [&["--namespace", NAMESPACE], &replicas[..]].concat();
-    let replicas = story.cluster.kubectl(&replicas).await?;
+    let replicas = test.cluster.kubectl(&replicas).await?;
     scale("0").await?;
     let done = async {
         let gone = "--selector=app.kubernetes.io/name=taskstore-operator";
-        let wait = ["wait", "--for=delete", "pod", gone, KUBECTL_LIMIT];
+        let wait = ["wait", "--for=delete", "pod", gone, KUBECTL_TIMEOUT];
         let wait = [&["--namespace", NAMESPACE], &wait[..]].concat();
-        story.cluster.kubectl(&wait).await?;
+        test.cluster.kubectl(&wait).await?;
         work.await
     };
     let done = done.await;
@@ -165,11 +163,10 @@ pub async fn follower(store: &Store, leader: &str) -> Result<String> {
 }
 
 /// Returns the kubeconfig of a user who has the role `view` in the test's namespace.
-async fn viewer(story: &Story) -> Result<tempfile::NamedTempFile> {
-    story
-        .kubectl(&["create", "serviceaccount", "viewer"])
+async fn viewer(test: &TestContext) -> Result<tempfile::NamedTempFile> {
+    test.kubectl(&["create", "serviceaccount", "viewer"])
         .await?;
-    let account = format!("--serviceaccount={}:viewer", story.namespace);
+    let account = format!("--serviceaccount={}:viewer", test.namespace);
     let bind = [
         "create",
         "rolebinding",
@@ -177,10 +174,10 @@ async fn viewer(story: &Story) -> Result<tempfile::NamedTempFile> {
         "--clusterrole=view",
         &account,
     ];
-    story.kubectl(&bind).await?;
-    let token = story.kubectl(&["create", "token", "viewer"]).await?;
+    test.kubectl(&bind).await?;
+    let token = test.kubectl(&["create", "token", "viewer"]).await?;
     let file = tempfile::NamedTempFile::new()?;
-    let mut config = kube::config::Kubeconfig::read_from(&story.cluster.kubeconfig)?;
+    let mut config = kube::config::Kubeconfig::read_from(&test.cluster.kubeconfig)?;
     let user = config
         .auth_infos
         .first_mut()

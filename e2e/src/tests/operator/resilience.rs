@@ -3,10 +3,10 @@
 
 use super::plugin::without_operator;
 use crate::cluster::install;
-use crate::cluster::store::{KUBECTL_LIMIT, READY_LIMIT, Store};
+use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store};
 use crate::programs::workspace;
 use crate::release::images::{self, Image};
-use crate::tests::Story;
+use crate::tests::TestContext;
 use crate::tests::lifecycle::rollout::image_in;
 use crate::tests::security::ca_rotation::containers;
 use crate::tests::support::availability::always_quorate;
@@ -25,24 +25,23 @@ const SECOND_LEASE: &str = "second-taskstore-operator";
 
 /// Deletes the whole status, as a backup tool or `kubectl replace` does. The operator must rebuild it without
 /// restarting anything.
-pub async fn status_lost(story: Story) -> Result<()> {
-    let (store, load) = loaded(&story, 3).await?;
+pub async fn status_lost(test: TestContext) -> Result<()> {
+    let (store, load) = loaded(&test, 3).await?;
     let (before, pods) = (identity(&store.get().await?), pod_uids(&store).await?);
     let volumes = ["get", "persistentvolumeclaims", "-o", "name"];
-    let kept = story.kubectl(&volumes).await?;
+    let kept = test.kubectl(&volumes).await?;
     let removal = r#"[{"op": "remove", "path": "/status"}]"#;
     let name = format!("taskstorecluster/{}", store.name);
-    story
-        .kubectl(&[
-            "patch",
-            &name,
-            "--subresource=status",
-            "--type=json",
-            "-p",
-            removal,
-        ])
-        .await?;
-    let found = store.ready(3, READY_LIMIT).await?;
+    test.kubectl(&[
+        "patch",
+        &name,
+        "--subresource=status",
+        "--type=json",
+        "-p",
+        removal,
+    ])
+    .await?;
+    let found = store.ready(3, READY_TIMEOUT).await?;
     ensure!(
         before.is_some() && identity(&found) == before,
         "the identity was {before:?} and is {:?}",
@@ -53,17 +52,17 @@ pub async fn status_lost(story: Story) -> Result<()> {
         "pods were recreated for a lost status"
     );
     ensure!(
-        story.kubectl(&volumes).await? == kept,
+        test.kubectl(&volumes).await? == kept,
         "there are other volumes than before"
     );
-    load.goes_on(100).await?;
+    load.await_creates(100).await?;
     load.finish().await.map(drop)
 }
 
 /// Installs a second release, which has a Lease of its own. So both operators act on every cluster, also while
 /// it is scaled.
-pub async fn two_at_once(story: Story) -> Result<()> {
-    let values = story
+pub async fn two_at_once(test: TestContext) -> Result<()> {
+    let values = test
         .cluster
         .helm(&[
             "get",
@@ -80,30 +79,30 @@ pub async fn two_at_once(story: Story) -> Result<()> {
         workspace().join("charts/taskstore"),
         file.path().to_string_lossy(),
     );
-    let in_namespace = ["--namespace", &story.namespace];
+    let in_namespace = ["--namespace", &test.namespace];
     let chart = chart.to_string_lossy();
     let mut install = vec!["install", SECOND, &chart, "--values", &file, "--wait"];
     install.extend(in_namespace);
-    let installed = story.cluster.helm(&install).await;
-    let told = match installed {
-        Ok(_) => scaled_by_two(&story).await,
+    let installed = test.cluster.helm(&install).await;
+    let outcome = match installed {
+        Ok(_) => scaled_by_two(&test).await,
         Err(error) => Err(error),
     };
     let mut remove = vec!["uninstall", SECOND, "--ignore-not-found", "--wait"];
     remove.extend(in_namespace);
-    story.cluster.helm(&remove).await?;
-    told
+    test.cluster.helm(&remove).await?;
+    outcome
 }
 
-async fn scaled_by_two(story: &Story) -> Result<()> {
-    let (store, load) = loaded(story, 3).await?;
-    let leases: Api<Lease> = Api::namespaced(store.kube.clone(), &story.namespace);
+async fn scaled_by_two(test: &TestContext) -> Result<()> {
+    let (store, load) = loaded(test, 3).await?;
+    let leases: Api<Lease> = Api::namespaced(store.kube.clone(), &test.namespace);
     let held = |lease: Option<&Lease>| {
         let spec = lease.and_then(|lease| lease.spec.as_ref());
         spec.and_then(|spec| spec.holder_identity.as_deref())
             .is_some_and(|holder| !holder.is_empty())
     };
-    tokio::time::timeout(READY_LIMIT, await_condition(leases, SECOND_LEASE, held))
+    tokio::time::timeout(READY_TIMEOUT, await_condition(leases, SECOND_LEASE, held))
         .await
         .context("the second operator never leads")??;
     let before = identity(&store.get().await?);
@@ -111,8 +110,8 @@ async fn scaled_by_two(story: &Story) -> Result<()> {
     for replicas in [5, 3] {
         let resource = format!("taskstorecluster/{}", store.name);
         let size = format!("--replicas={replicas}");
-        story.kubectl(&["scale", &resource, &size]).await?;
-        let healed = store.healed(replicas, READY_LIMIT).await?;
+        test.kubectl(&["scale", &resource, &size]).await?;
+        let healed = store.healed(replicas, READY_TIMEOUT).await?;
         ensure!(
             identity(&healed) == before,
             "the identity changed from {before:?} to {:?}",
@@ -125,8 +124,8 @@ async fn scaled_by_two(story: &Story) -> Result<()> {
             "{voters} voters for {replicas} replicas"
         );
         let gap = load.take_gap_ms();
-        story.figures.add("two_operators_write_gap_ms", gap);
-        load.goes_on(50).await?;
+        test.measurements.add("two_operators_write_gap_ms", gap);
+        load.await_creates(50).await?;
     }
     always_quorate(&history)?;
     load.finish().await.map(drop)
@@ -134,32 +133,32 @@ async fn scaled_by_two(story: &Story) -> Result<()> {
 
 /// Upgrades the operator to another default image, which only new clusters may get. Then removes the operator: clusters
 /// must keep serving, and nothing may block namespace deletion.
-pub async fn upgraded_and_gone(story: Story) -> Result<()> {
+pub async fn upgraded_and_removed(test: TestContext) -> Result<()> {
     let image = images::again(&images::product().await?.node).await?;
-    story.cluster.load(&image.archive).await?;
-    let (store, load) = loaded(&story, 3).await?;
+    test.cluster.load(&image.archive).await?;
+    let (store, load) = loaded(&test, 3).await?;
     let before = containers(&store).await?;
     let upgrade = format!("member.image.tag={}", image.tag());
-    install::with_values(&story.cluster, &upgrade, new_store(&story, &image)).await?;
-    load.goes_on(50).await?;
+    install::with_values(&test.cluster, &upgrade, new_store(&test, &image)).await?;
+    load.await_creates(50).await?;
     let after = containers(&store).await?;
     ensure!(after == before, "{before:?} became {after:?}");
     let gap = load.take_gap_ms();
-    story.figures.add("operator_upgrade_write_gap_ms", gap);
+    test.measurements.add("operator_upgrade_write_gap_ms", gap);
 
     let alone = async {
-        load.goes_on(50).await?;
+        load.await_creates(50).await?;
         load.finish().await?;
-        let delete = ["delete", "namespace", &story.namespace, KUBECTL_LIMIT];
-        story.cluster.kubectl(&delete).await.map(drop)
+        let delete = ["delete", "namespace", &test.namespace, KUBECTL_TIMEOUT];
+        test.cluster.kubectl(&delete).await.map(drop)
     };
-    without_operator(&story, alone).await
+    without_operator(&test, alone).await
 }
 
-async fn new_store(story: &Story, image: &Image) -> Result<()> {
-    let store = Store::open(&story.cluster, &story.namespace, "new").await?;
-    story.apply(&small(&store.name, 1)).await?;
-    store.ready(1, READY_LIMIT).await?;
+async fn new_store(test: &TestContext, image: &Image) -> Result<()> {
+    let store = Store::open(&test.cluster, &test.namespace, "new").await?;
+    test.apply(&small(&store.name, 1)).await?;
+    store.ready(1, READY_TIMEOUT).await?;
     let pods = store.pods().await?;
     let runs = pods.first().and_then(image_in);
     ensure!(

@@ -1,8 +1,8 @@
 //! A deleted cluster's volumes return under new PVCs, as from snapshots or retained PersistentVolumes. A new cluster
 //! with `recovery.fromClaims` must have all tasks.
 
-use crate::cluster::store::{KUBECTL_LIMIT, READY_LIMIT, Store};
-use crate::tests::Story;
+use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store};
+use crate::tests::TestContext;
 use crate::tests::support::fixtures::{loaded, small};
 use crate::tests::support::load::Load;
 use anyhow::{Context, Result, ensure};
@@ -13,8 +13,8 @@ use std::time::Instant;
 
 pub const RETAIN: &str = "Retain";
 
-pub async fn under_new_claims(story: Story) -> Result<()> {
-    let (store, load) = loaded(&story, 3).await?;
+pub async fn rebound_volumes(test: TestContext) -> Result<()> {
+    let (store, load) = loaded(&test, 3).await?;
     let ledger = load.finish().await?;
     let volumes: Api<PersistentVolume> = Api::all(store.kube.clone());
     let mut kept = Vec::new();
@@ -24,24 +24,24 @@ pub async fn under_new_claims(story: Story) -> Result<()> {
         reclaim(&volumes, &volume, RETAIN).await?;
         kept.push(volume);
     }
-    let delete = ["delete", "taskstorecluster", &store.name, KUBECTL_LIMIT];
-    story.kubectl(&delete).await?;
-    let delete = ["delete", "persistentvolumeclaims", "--all", KUBECTL_LIMIT];
-    story.kubectl(&delete).await?;
+    let delete = ["delete", "taskstorecluster", &store.name, KUBECTL_TIMEOUT];
+    test.kubectl(&delete).await?;
+    let delete = ["delete", "persistentvolumeclaims", "--all", KUBECTL_TIMEOUT];
+    test.kubectl(&delete).await?;
 
     let mut claims = Vec::new();
     for (number, volume) in kept.iter().enumerate() {
         let claim = format!("came-back-{number}");
-        bind_again(&story, &store, &volumes, volume, &claim).await?;
+        bind_again(&test, &store, &volumes, volume, &claim).await?;
         claims.push(claim);
     }
     let start = Instant::now();
     let names = claims.join(", ");
     let cluster = small(&store.name, 3) + &format!("  recovery: {{ fromClaims: [{names}] }}\n");
-    story.apply(&cluster).await?;
-    store.ready(3, READY_LIMIT).await?;
+    test.apply(&cluster).await?;
+    store.ready(3, READY_TIMEOUT).await?;
     let seconds = start.elapsed().as_secs_f64();
-    story.figures.add("claims_to_ready_seconds", seconds);
+    test.measurements.add("claims_to_ready_seconds", seconds);
     ledger
         .check(&store.client().await?)
         .await
@@ -52,7 +52,7 @@ pub async fn under_new_claims(story: Story) -> Result<()> {
     }
     ensure!(unused == 2, "{unused} of the listed PVCs are retired");
     let load = Load::start(&store, "later").await?;
-    load.goes_on(100).await?;
+    load.await_creates(100).await?;
     load.finish().await.map(drop)
 }
 
@@ -72,14 +72,14 @@ pub async fn reclaim(
 
 /// Reserves a released volume for a PVC, so that another test cannot bind it.
 pub async fn reserve(
-    story: &Story,
+    test: &TestContext,
     volumes: &Api<PersistentVolume>,
     volume: &PersistentVolume,
     claim: &str,
 ) -> Result<()> {
     let name = volume.metadata.name.as_deref().context("it has a name")?;
     let reserved = json!({
-        "namespace": story.namespace, "name": claim, "uid": null, "resourceVersion": null,
+        "namespace": test.namespace, "name": claim, "uid": null, "resourceVersion": null,
     });
     let reserve = Patch::Merge(json!({"spec": {"claimRef": reserved}}));
     volumes
@@ -90,7 +90,7 @@ pub async fn reserve(
 
 /// Binds a released volume to a new PVC, and restores its reclaim policy so that it is deleted with the namespace.
 async fn bind_again(
-    story: &Story,
+    test: &TestContext,
     store: &Store,
     volumes: &Api<PersistentVolume>,
     volume: &PersistentVolume,
@@ -98,7 +98,7 @@ async fn bind_again(
 ) -> Result<()> {
     let name = volume.metadata.name.as_deref().context("it has a name")?;
     let spec = volume.spec.as_ref().context("it has a spec")?;
-    reserve(story, volumes, volume, claim).await?;
+    reserve(test, volumes, volume, claim).await?;
     let wanted: PersistentVolumeClaim = serde_json::from_value(json!({
         "metadata": {"name": claim},
         "spec": {
@@ -112,10 +112,10 @@ async fn bind_again(
     let bound = [
         "wait",
         "--for=jsonpath={.status.phase}=Bound",
-        KUBECTL_LIMIT,
+        KUBECTL_TIMEOUT,
     ];
     let claim = format!("persistentvolumeclaim/{claim}");
-    story.kubectl(&[&bound[..], &[&claim]].concat()).await?;
+    test.kubectl(&[&bound[..], &[&claim]].concat()).await?;
     let policy = spec.persistent_volume_reclaim_policy.as_deref();
     reclaim(volumes, volume, policy.unwrap_or(RETAIN)).await
 }

@@ -2,12 +2,12 @@
 //! the third. They must never serve a client that has seen the new incarnation.
 
 use super::quorum_loss::{
-    Before, Survivor, accept, acknowledge, check_held, check_history, check_offer, create, hold,
-    nodes, offered,
+    BeforeLoss, Survivor, accept, acknowledge, await_recovery_offer, check_held,
+    check_lost_members_stay_out, check_offer, create, hold, nodes,
 };
 use crate::cluster::local::{self, Node};
-use crate::cluster::store::{READY_LIMIT, Store};
-use crate::tests::Story;
+use crate::cluster::store::{READY_TIMEOUT, Store};
+use crate::tests::TestContext;
 use anyhow::{Context, Result, ensure};
 use crds::TaskStoreCluster;
 use crds::names::CLIENT_PORT;
@@ -16,25 +16,25 @@ use std::time::Duration;
 use taskstore_api::{CallError, Endpoints, TaskStoreClient, v1};
 
 /// A client retries a rejected call on other members until this deadline.
-const REFUSED_FOR: Duration = Duration::from_secs(3);
+const RETRY_DEADLINE: Duration = Duration::from_secs(3);
 
-pub async fn majority(story: Story) -> Result<()> {
-    let before = Before::of(&story, Survivor::Follower).await?;
-    let island = Island::of(&before.store, &before.lost).await?;
-    let void = returned(&before, &island).await?;
-    local::cut(&island.nodes).await?;
-    let given_up = given_up(&before, &island, &void).await;
-    island.mend().await?;
-    given_up?;
-    check_history(&before.store, &before.lost).await
+pub async fn majority(test: TestContext) -> Result<()> {
+    let before = BeforeLoss::of(&test, Survivor::Follower).await?;
+    let partition = Partition::of(&before.store, &before.lost).await?;
+    let stale = stale_nonce(&before, &partition).await?;
+    local::cut(&partition.nodes).await?;
+    let recover_during_partition = recover_during_partition(&before, &partition, &stale).await;
+    partition.heal().await?;
+    recover_during_partition?;
+    check_lost_members_stay_out(&before.store, &before.lost).await
 }
 
 /// Partitions the quorum and heals it before the user confirms. A late confirmation must have no effect, even in the
 /// next partition. Returns the stale nonce.
-async fn returned(before: &Before, island: &Island) -> Result<String> {
-    local::cut(&island.nodes).await?;
-    let offer = offered(&before.store).await;
-    island.mend().await?;
+async fn stale_nonce(before: &BeforeLoss, partition: &Partition) -> Result<String> {
+    local::cut(&partition.nodes).await?;
+    let offer = await_recovery_offer(&before.store).await;
+    partition.heal().await?;
     let nonce = offer?.nonce.context("an offer has a nonce")?;
     let is_void = |cluster: &TaskStoreCluster| {
         let status = cluster.status.as_ref();
@@ -42,7 +42,7 @@ async fn returned(before: &Before, island: &Island) -> Result<String> {
     };
     before
         .store
-        .until("the offer expires", READY_LIMIT, is_void)
+        .until("the offer expires", READY_TIMEOUT, is_void)
         .await?;
     create(&before.client, "returned").await?;
     let late = format!(r#"{{"recovery": {{"acknowledge": "{nonce}"}}}}"#);
@@ -50,8 +50,12 @@ async fn returned(before: &Before, island: &Island) -> Result<String> {
     Ok(nonce)
 }
 
-async fn given_up(before: &Before, island: &Island, void: &str) -> Result<()> {
-    let Before {
+async fn recover_during_partition(
+    before: &BeforeLoss,
+    partition: &Partition,
+    stale: &str,
+) -> Result<()> {
+    let BeforeLoss {
         store,
         survivor,
         lost,
@@ -59,29 +63,29 @@ async fn given_up(before: &Before, island: &Island, void: &str) -> Result<()> {
         client,
         held,
     } = before;
-    let offer = offered(store).await?;
+    let offer = await_recovery_offer(store).await?;
     check_offer(store, &offer, survivor, lost).await?;
-    island.serves().await?;
+    partition.serves().await?;
     ensure!(
-        offer.nonce.as_deref() != Some(void),
+        offer.nonce.as_deref() != Some(stale),
         "the nonce of the earlier offer is valid again"
     );
     acknowledge(store, &offer.nonce.context("an offer has a nonce")?).await?;
     accept(store, lost).await?;
     create(client, "after").await?;
-    store.ready(3, READY_LIMIT).await?;
+    store.ready(3, READY_TIMEOUT).await?;
     ledger.check(client).await.context("after the recovery")?;
     check_held(client, held).await?;
-    island.is_outlived(client).await
+    partition.check_fenced_off(client).await
 }
 
 /// The partitioned members, as a client on their side sees them.
-pub struct Island {
+pub struct Partition {
     pub nodes: Vec<&'static Node>,
     endpoints: Endpoints,
 }
 
-impl Island {
+impl Partition {
     pub async fn of(store: &Store, members: &[MemberStatus]) -> Result<Self> {
         let mut endpoints = store.endpoints().await?;
         endpoints.addresses.clear();
@@ -97,22 +101,22 @@ impl Island {
         })
     }
 
-    pub async fn mend(&self) -> Result<()> {
+    pub async fn heal(&self) -> Result<()> {
         for node in &self.nodes {
-            local::mend(node).await?;
+            local::heal(node).await?;
         }
         Ok(())
     }
 
     /// Checks that the members still serve: they have a quorum and do not know about the recovery.
     pub async fn serves(&self) -> Result<v1::ClaimedTask> {
-        let held = self.hold(0, READY_LIMIT).await;
+        let held = self.hold(0, READY_TIMEOUT).await;
         held.context("the partitioned quorum should serve")
     }
 
     /// Checks that these members issue lower lease tokens than the recovered cluster, and reject a client that has seen
     /// its incarnation.
-    pub async fn is_outlived(&self, client: &TaskStoreClient) -> Result<()> {
+    pub async fn check_fenced_off(&self, client: &TaskStoreClient) -> Result<()> {
         let (ours, theirs) = (hold(client).await?, self.serves().await?);
         ensure!(
             ours.lease_token > theirs.lease_token,
@@ -120,18 +124,18 @@ impl Island {
             theirs.lease_token,
             ours.lease_token
         );
-        let is_refused = |held: &Result<v1::ClaimedTask>| {
+        let is_rejected = |held: &Result<v1::ClaimedTask>| {
             let error = held.as_ref().err();
             let error = error.and_then(|error| error.downcast_ref::<CallError>());
             error.is_some_and(|error| error.reason() == "WRONG_INCARNATION")
         };
-        let mut held = self.hold(client.incarnation(), REFUSED_FOR).await;
-        if held.is_err() && !is_refused(&held) {
+        let mut held = self.hold(client.incarnation(), RETRY_DEADLINE).await;
+        if held.is_err() && !is_rejected(&held) {
             // The deadline may have interrupted the last attempt, and hidden the rejection reason.
-            held = self.hold(client.incarnation(), REFUSED_FOR).await;
+            held = self.hold(client.incarnation(), RETRY_DEADLINE).await;
         }
         ensure!(
-            is_refused(&held),
+            is_rejected(&held),
             "a client that has seen incarnation {} was not rejected: {held:?}",
             client.incarnation()
         );
@@ -139,8 +143,8 @@ impl Island {
     }
 
     /// Checks that the members serve nobody, because they have no quorum.
-    pub async fn serves_nobody(&self) -> Result<()> {
-        let held = self.hold(0, REFUSED_FOR).await;
+    pub async fn check_unavailable(&self) -> Result<()> {
+        let held = self.hold(0, RETRY_DEADLINE).await;
         ensure!(
             held.is_err(),
             "the partitioned members serve without a quorum: {held:?}"

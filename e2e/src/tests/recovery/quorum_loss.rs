@@ -2,8 +2,8 @@
 //! recovers from it.
 
 use crate::cluster::local;
-use crate::cluster::store::{READY_LIMIT, Store, operator_node};
-use crate::tests::Story;
+use crate::cluster::store::{READY_TIMEOUT, Store, operator_node};
+use crate::tests::TestContext;
 use crate::tests::support::fixtures::loaded;
 use crate::tests::support::load::{Ledger, Load};
 use anyhow::{Context, Result, ensure};
@@ -15,30 +15,31 @@ use std::time::Instant;
 use taskstore_api::{TaskStoreClient, v1};
 
 /// Each leadership transfer picks one of two members, so this many practically always suffice.
-const HAND_OVERS_MAX: usize = 20;
+const TRANSFERS_MAX: usize = 20;
 pub const HELD_NAMESPACE: &str = "held";
 const HELD_QUEUE: &str = "held";
 
-pub async fn majority_lost(story: Story) -> Result<()> {
-    let Before {
+pub async fn recovered(test: TestContext) -> Result<()> {
+    let BeforeLoss {
         store,
         survivor,
         lost,
         ledger,
         client,
         held,
-    } = Before::of(&story, Survivor::Leader).await?;
+    } = BeforeLoss::of(&test, Survivor::Leader).await?;
 
     let nodes = nodes(&lost)?;
     let load = Load::start(&store, "meanwhile").await?;
-    load.goes_on(100).await?;
+    load.await_creates(100).await?;
     let start = Instant::now();
     for node in &nodes {
         local::kill(node).await?;
     }
-    let offer = offered(&store).await?;
+    let offer = await_recovery_offer(&store).await?;
     let seconds = start.elapsed().as_secs_f64();
-    story.figures.add("majority_lost_offer_seconds", seconds);
+    test.measurements
+        .add("majority_lost_offer_seconds", seconds);
     check_offer(&store, &offer, &survivor, &lost).await?;
 
     let nonce = offer.nonce.context("an offer has a nonce")?;
@@ -47,26 +48,28 @@ pub async fn majority_lost(story: Story) -> Result<()> {
     accept(&store, &lost).await?;
     create(&client, "after").await?;
     let seconds = start.elapsed().as_secs_f64();
-    story.figures.add("majority_lost_writable_seconds", seconds);
-    store.ready(3, READY_LIMIT).await?;
+    test.measurements
+        .add("majority_lost_writable_seconds", seconds);
+    store.ready(3, READY_TIMEOUT).await?;
     let seconds = start.elapsed().as_secs_f64();
-    story.figures.add("majority_lost_whole_seconds", seconds);
+    test.measurements
+        .add("majority_lost_whole_seconds", seconds);
 
     ledger.check(&client).await.context("after the recovery")?;
     check_held(&client, &held).await?;
     check_retired(&store, &lost).await?;
-    load.goes_on(50).await?;
+    load.await_creates(50).await?;
     let finished = load.finish().await;
     finished.context("the load that ran when quorum was lost")?;
 
     for node in &nodes {
-        story.start_node(node).await?;
+        test.start_node(node).await?;
     }
-    check_history(&store, &lost).await
+    check_lost_members_stay_out(&store, &lost).await
 }
 
 /// Checks that the lost members do not rejoin when their nodes return.
-pub async fn check_history(store: &Store, lost: &[MemberStatus]) -> Result<()> {
+pub async fn check_lost_members_stay_out(store: &Store, lost: &[MemberStatus]) -> Result<()> {
     for member in lost {
         store.pod_gone(&member.pod).await?;
     }
@@ -75,17 +78,17 @@ pub async fn check_history(store: &Store, lost: &[MemberStatus]) -> Result<()> {
         members.all(|member| member.id.incarnation() == 2)
     };
     store
-        .until("the lost incarnation is gone", READY_LIMIT, is_over)
+        .until("the lost incarnation is gone", READY_TIMEOUT, is_over)
         .await?;
-    store.healed(3, READY_LIMIT).await?;
+    store.healed(3, READY_TIMEOUT).await?;
     check_retired(store, lost).await?;
     let after = Load::start(store, "after").await?;
-    after.goes_on(50).await?;
+    after.await_creates(50).await?;
     after.finish().await.map(drop)
 }
 
 /// A three-member cluster before quorum loss, with the state to check afterwards.
-pub struct Before {
+pub struct BeforeLoss {
     pub store: Store,
     pub survivor: MemberStatus,
     pub lost: Vec<MemberStatus>,
@@ -103,17 +106,17 @@ pub enum Survivor {
     Follower,
 }
 
-impl Before {
-    pub async fn of(story: &Story, survives: Survivor) -> Result<Self> {
-        let (store, load) = loaded(story, 3).await?;
+impl BeforeLoss {
+    pub async fn of(test: &TestContext, survives: Survivor) -> Result<Self> {
+        let (store, load) = loaded(test, 3).await?;
         Self::with(store, load, survives).await
     }
 
     /// Chooses the survivor and stops the load. From then on the members must stay on their nodes.
     pub async fn with(store: Store, load: Load, survives: Survivor) -> Result<Self> {
-        let (survivor, lost) = divide(&store, survives).await?;
+        let (survivor, lost) = choose_survivor(&store, survives).await?;
         let ledger = load.finish().await?;
-        let client = store.client().await?.with_deadline(READY_LIMIT);
+        let client = store.client().await?.with_deadline(READY_TIMEOUT);
         let held = hold(&client).await?;
         Ok(Self {
             store,
@@ -127,9 +130,9 @@ impl Before {
 
     /// Makes sure that one of the members to be lost leads, because the survivor may have been elected since it
     /// was chosen.
-    pub async fn hand_over_to_lost(&self) -> Result<()> {
-        for _ in 0..HAND_OVERS_MAX {
-            self.store.healed(3, READY_LIMIT).await?;
+    pub async fn transfer_leadership_to_lost(&self) -> Result<()> {
+        for _ in 0..TRANSFERS_MAX {
+            self.store.healed(3, READY_TIMEOUT).await?;
             if self.store.leader().await? != self.survivor.pod {
                 return Ok(());
             }
@@ -141,10 +144,13 @@ impl Before {
 
 /// Chooses the survivor, a leader or a follower, and the members to lose. None of the latter may share a node
 /// with the survivor or with the active operator.
-async fn divide(store: &Store, survives: Survivor) -> Result<(MemberStatus, Vec<MemberStatus>)> {
+async fn choose_survivor(
+    store: &Store,
+    survives: Survivor,
+) -> Result<(MemberStatus, Vec<MemberStatus>)> {
     let busy = operator_node(&store.kube).await?;
-    for _ in 0..HAND_OVERS_MAX {
-        let cluster = store.healed(3, READY_LIMIT).await?;
+    for _ in 0..TRANSFERS_MAX {
+        let cluster = store.healed(3, READY_TIMEOUT).await?;
         let members = cluster.status.context("no status")?.members;
         let leader = store.leader().await?;
         for survivor in &members {
@@ -208,14 +214,14 @@ async fn claim(client: &TaskStoreClient) -> Result<v1::ClaimedTask> {
     anyhow::bail!("nothing was claimed, and the queue holds {there:?}")
 }
 
-pub async fn offered(store: &Store) -> Result<RecoveryOffer> {
+pub async fn await_recovery_offer(store: &Store) -> Result<RecoveryOffer> {
     let offer = |cluster: &TaskStoreCluster| {
         let status = cluster.status.clone()?;
         status.recovery.filter(|offer| offer.nonce.is_some())
     };
     let what = "a recovery is offered";
     let found = store
-        .until(what, READY_LIMIT, |cluster| offer(cluster).is_some())
+        .until(what, READY_TIMEOUT, |cluster| offer(cluster).is_some())
         .await?;
     offer(&found).context(what)
 }
@@ -248,13 +254,14 @@ pub async fn acknowledge(store: &Store, nonce: &str) -> Result<()> {
         .await?;
     let waits = |cluster: &TaskStoreCluster| {
         let status = cluster.status.clone().unwrap_or_default();
-        let said = get(&status.conditions, ConditionType::Progressing);
-        said.is_some_and(|said| said.message.contains("spec.recovery.acceptUnconfirmed"))
+        let reported = get(&status.conditions, ConditionType::Progressing);
+        reported
+            .is_some_and(|reported| reported.message.contains("spec.recovery.acceptUnconfirmed"))
     };
     let found = store
         .until(
             "the recovery waits for the user to accept the unconfirmed pods",
-            READY_LIMIT,
+            READY_TIMEOUT,
             waits,
         )
         .await?;

@@ -1,18 +1,18 @@
 //! Three of five members are lost with their volumes. One survivor is behind, so recovery must choose the other.
 
-use super::quorum_loss::{check_offer, check_retired, create, offered};
-use crate::cluster::local::{self, Paused};
-use crate::cluster::store::{READY_LIMIT, Store};
-use crate::tests::Story;
+use super::quorum_loss::{await_recovery_offer, check_offer, check_retired, create};
+use crate::cluster::local::{self, Frozen};
+use crate::cluster::store::{READY_TIMEOUT, Store};
+use crate::tests::TestContext;
 use crate::tests::support::fixtures::loaded;
 use anyhow::{Context, Result, ensure};
 use crds::status::{MemberStatus, RecoveryOffer};
 use kube::api::DeleteParams;
 use std::time::Instant;
 
-pub async fn two_of_five(story: Story) -> Result<()> {
-    let (store, load) = loaded(&story, 5).await?;
-    let members = store.healed(5, READY_LIMIT).await?;
+pub async fn two_of_five(test: TestContext) -> Result<()> {
+    let (store, load) = loaded(&test, 5).await?;
+    let members = store.healed(5, READY_TIMEOUT).await?;
     let members = members.status.context("no status")?.members;
     let leader = store.leader().await?;
     // Everything that was acknowledged is on the leader's disk.
@@ -21,8 +21,8 @@ pub async fn two_of_five(story: Story) -> Result<()> {
     let ahead = ahead.pop().context("one of them leads")?;
     let behind = lost.pop().context("others follow")?;
 
-    let paused = Paused::pod(&uid(&store, &behind).await?)?;
-    load.goes_on(100).await?;
+    let paused = Frozen::pod(&uid(&store, &behind).await?)?;
+    load.await_creates(100).await?;
     let ledger = load.finish().await?;
     for member in &lost {
         lose(&store, member).await?;
@@ -31,7 +31,7 @@ pub async fn two_of_five(story: Story) -> Result<()> {
     local::kill_pod(&uid(&store, &ahead).await?).await?;
     drop(paused);
 
-    let offer = offered(&store).await?;
+    let offer = await_recovery_offer(&store).await?;
     check_offer(&store, &offer, &ahead, &lost).await?;
     ensure!(
         last_index(&offer, &ahead) > last_index(&offer, &behind),
@@ -41,12 +41,13 @@ pub async fn two_of_five(story: Story) -> Result<()> {
     let nonce = offer.nonce.context("an offer has a nonce")?;
     let word = format!(r#"{{"recovery": {{"acknowledge": "{nonce}"}}}}"#);
     store.patch(&word).await?;
-    let client = store.client().await?.with_deadline(READY_LIMIT);
+    let client = store.client().await?.with_deadline(READY_TIMEOUT);
     create(&client, "after").await?;
     let seconds = start.elapsed().as_secs_f64();
-    story.figures.add("two_survive_writable_seconds", seconds);
+    test.measurements
+        .add("two_survive_writable_seconds", seconds);
     ledger.check(&client).await.context("after the recovery")?;
-    store.ready(5, READY_LIMIT).await?;
+    store.ready(5, READY_TIMEOUT).await?;
     check_retired(&store, &[behind]).await
 }
 

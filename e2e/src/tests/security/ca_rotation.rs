@@ -2,8 +2,8 @@
 //! fails.
 
 use crate::cluster::install;
-use crate::cluster::store::{READY_LIMIT, Store};
-use crate::tests::Story;
+use crate::cluster::store::{READY_TIMEOUT, Store};
+use crate::tests::TestContext;
 use crate::tests::support::fixtures::small;
 use crate::tests::support::load::Load;
 use anyhow::{Context, Result, ensure};
@@ -28,19 +28,19 @@ const RENEWED_EVERY: Duration = Duration::from_secs(60);
 /// The longest time that a kubelet with default settings takes to update a mounted ConfigMap.
 const MOUNT_RENEWED_EVERY: Duration = Duration::from_secs(90);
 /// A rotation has two steps of two minutes each. The rest is for a busy machine.
-const ROTATION_LIMIT: Duration = Duration::from_secs(330);
+const ROTATION_TIMEOUT: Duration = Duration::from_secs(330);
 /// Until this deadline, a client retries a member whose certificate it does not trust.
 const NEW_CONNECTION_DEADLINE: Duration = Duration::from_secs(10);
 const NEW_CONNECTION_EVERY: Duration = Duration::from_secs(1);
 
-pub async fn certificates_and_ca(story: Story) -> Result<()> {
-    install::with_values(&story.cluster, SHORT, replaced(&story)).await
+pub async fn rotate_under_load(test: TestContext) -> Result<()> {
+    install::with_values(&test.cluster, SHORT, replaced(&test)).await
 }
 
-async fn replaced(story: &Story) -> Result<()> {
-    let mut store = Store::open(&story.cluster, &story.namespace, "store").await?;
-    story.apply(&small(&store.name, 3)).await?;
-    store.ready(3, READY_LIMIT).await?;
+async fn replaced(test: &TestContext) -> Result<()> {
+    let mut store = Store::open(&test.cluster, &test.namespace, "store").await?;
+    test.apply(&small(&store.name, 3)).await?;
+    store.ready(3, READY_TIMEOUT).await?;
     let mount = tempfile::tempdir()?;
     let ca_file = mount.path().join("ca.crt");
     let first = store.ca_pem().await?;
@@ -49,19 +49,20 @@ async fn replaced(story: &Story) -> Result<()> {
 
     let before = containers(&store).await?;
     let load = Load::start(&store, "load").await?;
-    load.goes_on(100).await?;
+    load.await_creates(100).await?;
     load.take_gap_ms();
     let (begun, renewed) = (Instant::now(), AtomicU32::new(0));
     tokio::select! {
         rotated = rotate(&store) => rotated?,
         failed = keep_mounted(&store, &ca_file) => failed?,
-        failed = connect_anew(&store, &ca_file) => failed?,
+        failed = keep_reconnecting(&store, &ca_file) => failed?,
         failed = count_renewals(&store, &renewed) => failed?,
     }
     let took = begun.elapsed();
     let gap = load.take_gap_ms();
-    story.figures.add("ca_replaced_seconds", took.as_secs_f64());
-    story.figures.add("ca_replaced_write_gap_ms", gap);
+    test.measurements
+        .add("ca_replaced_seconds", took.as_secs_f64());
+    test.measurements.add("ca_replaced_write_gap_ms", gap);
 
     let last = store.ca_pem().await?;
     ensure!(
@@ -73,24 +74,24 @@ async fn replaced(story: &Story) -> Result<()> {
         renewed >= u32::try_from(took.as_secs() / RENEWED_EVERY.as_secs())? - 1,
         "a member's certificate was renewed {renewed} times in {took:?}"
     );
-    load.goes_on(50).await?;
+    load.await_creates(50).await?;
     load.finish().await?;
     let after = containers(&store).await?;
     ensure!(after == before, "{before:?} became {after:?}");
     Ok(())
 }
 
-/// Orders another CA, and waits until the first one is no longer trusted.
+/// Requests a CA rotation, and waits until the old CA is no longer trusted.
 async fn rotate(store: &Store) -> Result<()> {
-    let word = "requested by a test";
-    let change = serde_json::json!({"tls": {"rotate": word}});
+    let reason = "requested by a test";
+    let change = serde_json::json!({"tls": {"rotate": reason}});
     store.patch(&change.to_string()).await?;
     let is_done = |cluster: &TaskStoreCluster| {
         let tls = cluster.status.as_ref().and_then(|known| known.tls.as_ref());
-        tls.is_some_and(|tls| tls.rotated.as_deref() == Some(word) && tls.rotation.is_none())
+        tls.is_some_and(|tls| tls.rotated.as_deref() == Some(reason) && tls.rotation.is_none())
     };
     let what = "the CA is replaced";
-    store.until(what, ROTATION_LIMIT, is_done).await.map(drop)
+    store.until(what, ROTATION_TIMEOUT, is_done).await.map(drop)
 }
 
 /// Updates the CA file as the kubelet does for a pod that has mounted it.
@@ -109,10 +110,10 @@ fn renew(ca_file: &Path, ca_pem: &str) -> Result<()> {
 }
 
 /// Keeps calling each member on a new connection, because only a handshake exercises a new certificate.
-async fn connect_anew(store: &Store, ca_file: &Path) -> Result<()> {
+async fn keep_reconnecting(store: &Store, ca_file: &Path) -> Result<()> {
     let ca = Pem::File(ca_file.to_owned());
     loop {
-        shake_hands(store).await?;
+        handshake(store).await?;
         for client in store.client_of_each(&ca).await? {
             let request = v1::QueueStatsRequest {
                 namespace: "load".to_owned(),
@@ -120,15 +121,15 @@ async fn connect_anew(store: &Store, ca_file: &Path) -> Result<()> {
                 ..Default::default()
             };
             let client = client.with_deadline(NEW_CONNECTION_DEADLINE);
-            let answer = client.queue_stats(request).await;
-            answer.context("a call on a new connection failed")?;
+            let response = client.queue_stats(request).await;
+            response.context("a call on a new connection failed")?;
         }
         tokio::time::sleep(NEW_CONNECTION_EVERY).await;
     }
 }
 
 /// Does one raw TLS handshake with each member, because a client's retry would hide a failure.
-async fn shake_hands(store: &Store) -> Result<()> {
+async fn handshake(store: &Store) -> Result<()> {
     let config = store.endpoints().await?.trust.client_config()?;
     let config = Arc::new(config.context("members speak TLS")?);
     let name = ServerName::try_from(names::client_host(&store.name, &store.namespace))?;

@@ -2,8 +2,8 @@
 //! requires client certificates.
 
 use super::ca_rotation::containers;
-use crate::cluster::store::{READY_LIMIT, Store, says};
-use crate::tests::Story;
+use crate::cluster::store::{READY_TIMEOUT, Store, has_reason};
+use crate::tests::TestContext;
 use crate::tests::support::fixtures::small;
 use crate::tests::support::load::Load;
 use anyhow::{Context, Result, ensure};
@@ -16,7 +16,7 @@ use taskstore_api::{Identity, Pem, v1};
 const SECRET: &str = "web";
 const CLIENTS: &str = "apps";
 /// Retry interval, and the deadline of each attempt. An untrusted certificate fails immediately.
-const ASK_AGAIN: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A self-signed certificate. A client that trusts it trusts no other.
 struct Certificate {
@@ -24,10 +24,10 @@ struct Certificate {
     key_pem: String,
 }
 
-pub async fn of_the_user(story: Story) -> Result<()> {
-    let mut store = Store::open(&story.cluster, &story.namespace, "store").await?;
-    story.apply(&small(&store.name, 3)).await?;
-    store.ready(3, READY_LIMIT).await?;
+pub async fn under_load(test: TestContext) -> Result<()> {
+    let mut store = Store::open(&test.cluster, &test.namespace, "store").await?;
+    test.apply(&small(&store.name, 3)).await?;
+    store.ready(3, READY_TIMEOUT).await?;
     let (first, second) = (certificate(&store)?, certificate(&store)?);
     let app = certificate(&store)?;
     store.identity = Some(Identity {
@@ -42,47 +42,54 @@ pub async fn of_the_user(story: Story) -> Result<()> {
 
     let spec = serde_json::json!({"tls": {"secretName": SECRET}});
     store.patch(&spec.to_string()).await?;
-    let waits =
-        |cluster: &TaskStoreCluster| says(cluster, ConditionType::TLSReady, Reason::SecretMissing);
+    let waits = |cluster: &TaskStoreCluster| {
+        has_reason(cluster, ConditionType::TLSReady, Reason::SecretMissing)
+    };
     store
-        .until("a condition reports the missing Secret", READY_LIMIT, waits)
+        .until(
+            "a condition reports the missing Secret",
+            READY_TIMEOUT,
+            waits,
+        )
         .await?;
-    apply(&story, SECRET, &first).await?;
-    shown_by_all(&store, &first).await?;
-    store.healed(3, READY_LIMIT).await?;
+    apply(&test, SECRET, &first).await?;
+    await_certificate(&store, &first).await?;
+    store.healed(3, READY_TIMEOUT).await?;
     let gap = load.take_gap_ms();
-    story.figures.add("own_certificate_write_gap_ms", gap);
+    test.measurements.add("own_certificate_write_gap_ms", gap);
 
     let before = containers(&store).await?;
     let begun = Instant::now();
-    apply(&story, SECRET, &second).await?;
-    shown_by_all(&store, &second).await?;
+    apply(&test, SECRET, &second).await?;
+    await_certificate(&store, &second).await?;
     let took = begun.elapsed().as_secs_f64();
-    story.figures.add("own_certificate_renewed_seconds", took);
+    test.measurements
+        .add("own_certificate_renewed_seconds", took);
     let after = containers(&store).await?;
     ensure!(after == before, "{before:?} became {after:?}");
 
-    apply(&story, CLIENTS, &app).await?;
+    apply(&test, CLIENTS, &app).await?;
     let spec = serde_json::json!({"tls": {"clientCaSecretName": CLIENTS}});
     store.patch(&spec.to_string()).await?;
-    store.healed(3, READY_LIMIT).await?;
-    refuses_strangers(&store).await?;
-    load.goes_on(50).await?;
+    store.healed(3, READY_TIMEOUT).await?;
+    check_client_certificate_required(&store).await?;
+    load.await_creates(50).await?;
     load.finish().await.map(drop)
 }
 
-async fn refuses_strangers(store: &Store) -> Result<()> {
+async fn check_client_certificate_required(store: &Store) -> Result<()> {
     let mut stranger = store.clone();
     stranger.identity = None;
-    let client = stranger.client().await?.with_deadline(ASK_AGAIN);
+    let client = stranger.client().await?.with_deadline(POLL_INTERVAL);
     let asked = client.queue_stats(stats()).await;
-    let said = asked
+    let reported = asked
         .err()
         .context("a client without a certificate was served")?
         .to_string();
     // Whether the client sees the member's TLS alert or the closed connection first is a matter of chance.
-    let is_refused = said.contains("connection error") || said.contains("connection closed");
-    ensure!(is_refused, "{said}");
+    let is_rejected =
+        reported.contains("connection error") || reported.contains("connection closed");
+    ensure!(is_rejected, "{reported}");
     Ok(())
 }
 
@@ -95,7 +102,7 @@ fn certificate(store: &Store) -> Result<Certificate> {
     })
 }
 
-async fn apply(story: &Story, name: &str, certificate: &Certificate) -> Result<()> {
+async fn apply(test: &TestContext, name: &str, certificate: &Certificate) -> Result<()> {
     let secret = serde_json::json!({
         "apiVersion": "v1",
         "kind": "Secret",
@@ -103,33 +110,33 @@ async fn apply(story: &Story, name: &str, certificate: &Certificate) -> Result<(
         "type": "kubernetes.io/tls",
         "stringData": {"tls.crt": certificate.pem, "tls.key": certificate.key_pem, "ca.crt": certificate.pem},
     });
-    story.apply(&secret.to_string()).await.map(drop)
+    test.apply(&secret.to_string()).await.map(drop)
 }
 
 /// Waits until every member presents this certificate on new connections.
-async fn shown_by_all(store: &Store, certificate: &Certificate) -> Result<()> {
+async fn await_certificate(store: &Store, certificate: &Certificate) -> Result<()> {
     let all = async {
-        while !is_shown_by_all(store, certificate).await {
-            tokio::time::sleep(ASK_AGAIN).await;
+        while !is_presented_by_all(store, certificate).await {
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
-    let shown = tokio::time::timeout(READY_LIMIT, all).await;
+    let shown = tokio::time::timeout(READY_TIMEOUT, all).await;
     shown.context("a member never presented the certificate")
 }
 
-async fn is_shown_by_all(store: &Store, certificate: &Certificate) -> bool {
+async fn is_presented_by_all(store: &Store, certificate: &Certificate) -> bool {
     let trusted = Pem::Text(certificate.pem.clone());
     // A pod that was just recreated has no address yet.
     let Ok(clients) = store.client_of_each(&trusted).await else {
         return false;
     };
     let asked = clients.into_iter().map(async |client| {
-        let client = client.with_deadline(ASK_AGAIN);
+        let client = client.with_deadline(POLL_INTERVAL);
         client.queue_stats(stats()).await
     });
     try_join_all(asked)
         .await
-        .is_ok_and(|answers| answers.len() == 3)
+        .is_ok_and(|responses| responses.len() == 3)
 }
 
 fn stats() -> v1::QueueStatsRequest {

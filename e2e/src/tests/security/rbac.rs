@@ -3,9 +3,9 @@
 
 use super::ca_rotation::containers;
 use crate::cluster::metrics;
-use crate::cluster::store::{READY_LIMIT, Store, says};
+use crate::cluster::store::{READY_TIMEOUT, Store, has_reason};
 use crate::release::images;
-use crate::tests::Story;
+use crate::tests::TestContext;
 use crate::tests::support::fixtures::small;
 use anyhow::{Context, Result, ensure};
 use crds::names::{self, CLIENT_PORT};
@@ -21,96 +21,95 @@ use tokio::time::timeout;
 const QUEUE: &str = "mail";
 /// Where clients look for their token.
 const TOKEN_DIR: &str = "/var/run/secrets/taskstore";
-const ASK_AGAIN: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-pub async fn do_what_the_rules_say(story: Story) -> Result<()> {
+pub async fn service_accounts(test: TestContext) -> Result<()> {
     for account in ["web", "mailer", "other"] {
-        story
-            .kubectl(&["create", "serviceaccount", account])
-            .await?;
+        test.kubectl(&["create", "serviceaccount", account]).await?;
     }
-    let store = Store::open(&story.cluster, &story.namespace, "store").await?;
+    let store = Store::open(&test.cluster, &test.namespace, "store").await?;
     let (web, mailer) = (rule("web", "Create"), rule("mailer", "Work"));
     let access = json!({"rules": [web, mailer, rule("default", "Work")]});
     let yaml = format!("{}  access: {access}\n", small(&store.name, 3));
-    story.apply(&yaml).await?;
-    store.healed(3, READY_LIMIT).await?;
-    let counts =
-        |cluster: &TaskStoreCluster| says(cluster, ConditionType::AccessReady, Reason::RulesCount);
+    test.apply(&yaml).await?;
+    store.healed(3, READY_TIMEOUT).await?;
+    let counts = |cluster: &TaskStoreCluster| {
+        has_reason(cluster, ConditionType::AccessReady, Reason::RulesCount)
+    };
     store
-        .until("the rules are in effect", READY_LIMIT, counts)
+        .until("the rules are in effect", READY_TIMEOUT, counts)
         .await?;
 
-    let (phase, said) = creates(&store, "web").await?;
-    ensure!(phase == "Succeeded", "web may create, and got: {said}");
-    let (phase, said) = creates(&store, "other").await?;
+    let (phase, reported) = create_from_pod(&store, "web").await?;
+    ensure!(phase == "Succeeded", "web may create, and got: {reported}");
+    let (phase, reported) = create_from_pod(&store, "other").await?;
     ensure!(
-        phase == "Failed" && said.contains("other"),
-        "other may not create: {phase}, {said}"
+        phase == "Failed" && reported.contains("other"),
+        "other may not create: {phase}, {reported}"
     );
 
-    let folder = tempfile::tempdir()?;
+    let dir = tempfile::tempdir()?;
     let own = audience(&store);
     let client = async |account, audience| {
-        let file = token_file(&story, folder.path(), account, audience).await?;
+        let file = token_file(&test, dir.path(), account, audience).await?;
         anyhow::Ok(store.client().await?.with_token_file(file))
     };
-    refused(&client("web", "https://other").await?, "TOKEN_INVALID").await?;
-    refused(&client("web", &own).await?, "NOT_ALLOWED").await?;
-    refused(&store.client().await?, "TOKEN_MISSING").await?;
+    expect_rejection(&client("web", "https://other").await?, "TOKEN_INVALID").await?;
+    expect_rejection(&client("web", &own).await?, "NOT_ALLOWED").await?;
+    expect_rejection(&store.client().await?, "TOKEN_MISSING").await?;
     // This token has the claims of an account that may work, and the signature of another account's token.
     let read = async |account| {
-        let file = token_file(&story, folder.path(), account, &own).await?;
+        let file = token_file(&test, dir.path(), account, &own).await?;
         let token = std::fs::read_to_string(file)?;
         let (signed, signature) = token.trim().rsplit_once('.').context("no signature")?;
         anyhow::Ok((signed.to_owned(), signature.to_owned()))
     };
     let ((signed, _), (_, signature)) = (read("mailer").await?, read("web").await?);
-    let changed = folder.path().join("changed");
+    let changed = dir.path().join("changed");
     std::fs::write(&changed, format!("{signed}.{signature}"))?;
     let changed = store.client().await?.with_token_file(changed);
-    refused(&changed, "TOKEN_INVALID").await?;
+    expect_rejection(&changed, "TOKEN_INVALID").await?;
     let mailer = client("mailer", &own).await?;
     let tasks = mailer.claim(claim(0)).await?.tasks;
     ensure!(tasks.len() == 1, "{} tasks instead of one", tasks.len());
     // Every namespace has a `default` account, and the rules mean the one in the cluster's namespace.
     client("default", &own).await?.claim(claim(0)).await?;
-    let elsewhere = Story {
+    let elsewhere = TestContext {
         namespace: "kube-public".to_owned(),
-        ..story.clone()
+        ..test.clone()
     };
-    let stranger = token_file(&elsewhere, folder.path(), "default", &own).await?;
+    let stranger = token_file(&elsewhere, dir.path(), "default", &own).await?;
     let stranger = store.client().await?.with_token_file(stranger);
-    refused(&stranger, "NOT_ALLOWED").await?;
+    expect_rejection(&stranger, "NOT_ALLOWED").await?;
 
     let before = containers(&store).await?;
     let waiting = tokio::spawn(async move { mailer.claim(claim(60_000)).await });
-    waits(&store).await?;
+    await_waiting_claim(&store).await?;
     let start = Instant::now();
     let alone = json!({"access": {"rules": [rule("web", "Create")]}});
     store.patch(&alone.to_string()).await?;
-    let answer = timeout(READY_LIMIT, waiting).await??;
-    let refusal = answer.err().context("mailer may still work")?;
-    ensure!(refusal.reason() == "NOT_ALLOWED", "{refusal}");
+    let response = timeout(READY_TIMEOUT, waiting).await??;
+    let rejection = response.err().context("mailer may still work")?;
+    ensure!(rejection.reason() == "NOT_ALLOWED", "{rejection}");
     let seconds = start.elapsed().as_secs_f64();
-    story.figures.add("access_taken_away_seconds", seconds);
+    test.measurements.add("access_taken_away_seconds", seconds);
 
     store.patch(r#"{"access": null}"#).await?;
     let stranger = store.client().await?;
     let opened = async {
         while stranger.claim(claim(0)).await.is_err() {
-            tokio::time::sleep(ASK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
-    let opened = timeout(READY_LIMIT, opened).await;
+    let opened = timeout(READY_TIMEOUT, opened).await;
     opened.context("authorization was not disabled")?;
     let after = containers(&store).await?;
     ensure!(after == before, "{before:?} became {after:?}");
     Ok(())
 }
 
-pub fn rule(account: &str, right: &str) -> Value {
-    json!({"to": [{"serviceAccount": account}], "may": [right], "queues": [QUEUE]})
+pub fn rule(account: &str, permission: &str) -> Value {
+    json!({"to": [{"serviceAccount": account}], "may": [permission], "queues": [QUEUE]})
 }
 
 pub fn audience(store: &Store) -> String {
@@ -119,7 +118,7 @@ pub fn audience(store: &Store) -> String {
 }
 
 /// Creates a task from a pod of this account. Returns the pod's last phase, and what it has printed.
-async fn creates(store: &Store, account: &str) -> Result<(String, String)> {
+async fn create_from_pod(store: &Store, account: &str) -> Result<(String, String)> {
     let image = images::product().await?.node.reference.clone();
     let host = names::client_host(&store.name, &store.namespace);
     let token = json!({"audience": audience(store), "path": "token", "expirationSeconds": 600});
@@ -159,38 +158,41 @@ async fn creates(store: &Store, account: &str) -> Result<(String, String)> {
     pods.create(&Default::default(), &serde_json::from_value(pod)?)
         .await?;
     let ended = timeout(
-        READY_LIMIT,
+        READY_TIMEOUT,
         await_condition(pods.clone(), account, has_ended),
     )
     .await;
     let ended = ended.with_context(|| format!("the pod {account} did not terminate"))??;
-    let said = pods.logs(account, &Default::default()).await?;
-    Ok((phase(ended.as_ref()).unwrap_or_default(), said))
+    let reported = pods.logs(account, &Default::default()).await?;
+    Ok((phase(ended.as_ref()).unwrap_or_default(), reported))
 }
 
 /// Returns a file with a token of this account for this audience.
 pub async fn token_file(
-    story: &Story,
-    folder: &Path,
+    test: &TestContext,
+    dir: &Path,
     account: &str,
     audience: &str,
 ) -> Result<PathBuf> {
     let audience = format!("--audience={audience}");
     let token = ["create", "token", account, &audience, "--duration=20m"];
-    let file = folder.join(account);
-    std::fs::write(&file, story.kubectl(&token).await?)?;
+    let file = dir.join(account);
+    std::fs::write(&file, test.kubectl(&token).await?)?;
     Ok(file)
 }
 
-pub async fn refused(client: &TaskStoreClient, reason: &str) -> Result<()> {
-    let answer = client.claim(claim(0)).await;
-    let refusal = answer.err().context("a claim was not rejected")?;
-    ensure!(refusal.reason() == reason, "{refusal} instead of {reason}");
+pub async fn expect_rejection(client: &TaskStoreClient, reason: &str) -> Result<()> {
+    let response = client.claim(claim(0)).await;
+    let rejection = response.err().context("a claim was not rejected")?;
+    ensure!(
+        rejection.reason() == reason,
+        "{rejection} instead of {reason}"
+    );
     Ok(())
 }
 
 /// Waits until a claim is parked at the leader.
-async fn waits(store: &Store) -> Result<()> {
+async fn await_waiting_claim(store: &Store) -> Result<()> {
     let leader = store.leader().await?;
     let parked = async {
         loop {
@@ -198,10 +200,10 @@ async fn waits(store: &Store) -> Result<()> {
             if seen.get("taskstore_waiters") == Some(&1.0) {
                 return Ok(());
             }
-            tokio::time::sleep(ASK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
-    timeout(READY_LIMIT, parked)
+    timeout(READY_TIMEOUT, parked)
         .await
         .context("no claim waits")?
 }

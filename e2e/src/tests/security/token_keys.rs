@@ -1,10 +1,10 @@
 //! Authentication survives losing the Secret with static tokens, a rotation of the API server's signing key, and losing
 //! permission to read that key.
 
-use super::rbac::{audience, claim, refused, rule, token_file};
+use super::rbac::{audience, claim, expect_rejection, rule, token_file};
 use crate::cluster::local;
-use crate::cluster::store::{READY_LIMIT, Store, says};
-use crate::tests::Story;
+use crate::cluster::store::{READY_TIMEOUT, Store, has_reason};
+use crate::tests::TestContext;
 use crate::tests::operator::plugin::{follower, without_operator};
 use crate::tests::support::fixtures::small;
 use crate::tests::support::load::Load;
@@ -21,14 +21,14 @@ const SECRET: &str = "callers";
 const TOKEN: &str = "on-call=an-example-that-is-longer-than-32-characters";
 /// Grants access to the token issuer and its keys.
 const BINDING: &str = "system:service-account-issuer-discovery";
-const ASK_AGAIN: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-pub async fn replaced(story: Story) -> Result<()> {
+pub async fn rotation(test: TestContext) -> Result<()> {
     let secret = format!("--from-literal={TOKEN}");
     let create = ["create", "secret", "generic", SECRET, &secret];
-    story.kubectl(&create).await?;
-    story.kubectl(&["create", "serviceaccount", "web"]).await?;
-    let mut store = Store::open(&story.cluster, &story.namespace, "store").await?;
+    test.kubectl(&create).await?;
+    test.kubectl(&["create", "serviceaccount", "web"]).await?;
+    let mut store = Store::open(&test.cluster, &test.namespace, "store").await?;
     let loads = json!({
         "to": [{"serviceAccount": "web"}], "may": ["Create", "Work", "Read"], "namespaces": ["load"],
     });
@@ -36,90 +36,95 @@ pub async fn replaced(story: Story) -> Result<()> {
     let rules = [loads, rule("web", "Work"), reads];
     let access = json!({"tokensSecretName": SECRET, "rules": rules});
     let yaml = format!("{}  access: {access}\n", small(&store.name, 3));
-    story.apply(&yaml).await?;
-    store.healed(3, READY_LIMIT).await?;
-    told(&store, Reason::RulesCount, "").await?;
+    test.apply(&yaml).await?;
+    store.healed(3, READY_TIMEOUT).await?;
+    await_access_reason(&store, Reason::RulesCount, "").await?;
 
-    let (folder, later) = (tempfile::tempdir()?, tempfile::tempdir()?);
-    let on_call = folder.path().join("on-call");
+    let (dir, later) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let on_call = dir.path().join("on-call");
     std::fs::write(&on_call, TOKEN.split_once('=').context("it has a name")?.1)?;
     let known = store.client().await?.with_token_file(&on_call);
-    refused(&known, "NOT_ALLOWED").await?;
+    expect_rejection(&known, "NOT_ALLOWED").await?;
     let own = audience(&store);
-    let web = token_file(&story, folder.path(), "web", &own).await?;
+    let web = token_file(&test, dir.path(), "web", &own).await?;
     store.token_file = Some(web);
     let load = Load::start(&store, "load").await?;
 
     // A follower restarts without the Secret, and the other members stop accepting the Secret's tokens.
-    story.kubectl(&["delete", "secret", SECRET]).await?;
+    test.kubectl(&["delete", "secret", SECRET]).await?;
     let leader = store.leader().await?;
     store.delete_pod(&follower(&store, &leader).await?).await?;
-    store.healed(3, READY_LIMIT).await?;
-    told(&store, Reason::SecretMissing, SECRET).await?;
+    store.healed(3, READY_TIMEOUT).await?;
+    await_access_reason(&store, Reason::SecretMissing, SECRET).await?;
 
     let ca = Pem::Text(store.ca_pem().await?);
     let of_each = store.client_of_each(&ca).await?.into_iter();
     let on_call: Vec<_> = of_each.map(|it| it.with_token_file(&on_call)).collect();
     local::add_token_key().await?;
     let start = Instant::now();
-    let web = token_file(&story, later.path(), "web", &own).await?;
+    let web = token_file(&test, later.path(), "web", &own).await?;
     let web = store.client().await?.with_token_file(web);
     let accepted = async {
-        answers(&web, None).await?;
+        await_claim_result(&web, None).await?;
         let seconds = start.elapsed().as_secs_f64();
-        story.figures.add("new_token_key_known_seconds", seconds);
+        test.measurements
+            .add("new_token_key_known_seconds", seconds);
         Ok(())
     };
-    let ended = on_call.iter().map(|it| answers(it, Some("TOKEN_INVALID")));
+    let ended = on_call
+        .iter()
+        .map(|it| await_claim_result(it, Some("TOKEN_INVALID")));
     tokio::try_join!(accepted, try_join_all(ended))?;
-    load.goes_on(50).await?;
+    load.await_creates(50).await?;
 
-    story.kubectl(&create).await?;
+    test.kubectl(&create).await?;
     let forbid = ["delete", "clusterrolebinding", BINDING];
-    story.cluster.kubectl(&forbid).await?;
+    test.cluster.kubectl(&forbid).await?;
     // The new keys cannot be fetched, so callers with the old key must not be locked out.
     let forbidden = async {
         store.patch(r#"{"access": {"revoked": "leaked"}}"#).await?;
-        told(&store, Reason::KeysUnread, BINDING).await?;
-        load.goes_on(50).await
+        await_access_reason(&store, Reason::KeysUnread, BINDING).await?;
+        load.await_creates(50).await
     };
     let forbidden = forbidden.await;
     let finished = load.finish().await;
     // The API server makes the binding again when it starts.
-    without_operator(&story, local::drop_earlier_token_keys()).await?;
+    without_operator(&test, local::drop_earlier_token_keys()).await?;
     forbidden?;
     finished?;
-    told(&store, Reason::RulesCount, "").await?;
-    answers(&store.client().await?, Some("TOKEN_INVALID")).await?;
-    answers(&web, None).await
+    await_access_reason(&store, Reason::RulesCount, "").await?;
+    await_claim_result(&store.client().await?, Some("TOKEN_INVALID")).await?;
+    await_claim_result(&web, None).await
 }
 
 /// Waits until the condition has this reason, and checks that its message names `what`.
-async fn told(store: &Store, reason: Reason, what: &str) -> Result<()> {
+async fn await_access_reason(store: &Store, reason: Reason, what: &str) -> Result<()> {
     let kind = ConditionType::AccessReady;
     let found = store
-        .until(reason.as_str(), READY_LIMIT, |it| says(it, kind, reason))
+        .until(reason.as_str(), READY_TIMEOUT, |it| {
+            has_reason(it, kind, reason)
+        })
         .await?;
     let conditions = found.status.unwrap_or_default().conditions;
-    let words = get(&conditions, kind).map(|known| known.message.clone());
-    let words = words.unwrap_or_default();
-    ensure!(words.contains(what), "it does not name {what}: {words}");
+    let message = get(&conditions, kind).map(|known| known.message.clone());
+    let message = message.unwrap_or_default();
+    ensure!(message.contains(what), "it does not name {what}: {message}");
     Ok(())
 }
 
 /// Waits until a claim succeeds, or is rejected with this reason.
-async fn answers(client: &TaskStoreClient, refusal: Option<&str>) -> Result<()> {
+async fn await_claim_result(client: &TaskStoreClient, rejection: Option<&str>) -> Result<()> {
     let mut last = None;
     let answered = async {
         loop {
-            let answer = client.claim(claim(0)).await.err();
-            if answer.as_ref().map(|error| error.reason()) == refusal {
+            let response = client.claim(claim(0)).await.err();
+            if response.as_ref().map(|error| error.reason()) == rejection {
                 return;
             }
-            last = answer;
-            tokio::time::sleep(ASK_AGAIN).await;
+            last = response;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
-    let answered = timeout(READY_LIMIT, answered).await;
-    answered.with_context(|| format!("expected {refusal:?}, got {last:?}"))
+    let answered = timeout(READY_TIMEOUT, answered).await;
+    answered.with_context(|| format!("expected {rejection:?}, got {last:?}"))
 }

@@ -1,8 +1,8 @@
 //! Fixtures for most tests: a small cluster, optionally under load.
 
 use super::load::Load;
-use crate::cluster::store::{READY_LIMIT, Store};
-use crate::tests::Story;
+use crate::cluster::store::{READY_TIMEOUT, Store};
+use crate::tests::TestContext;
 use anyhow::Result;
 
 /// Returns the YAML of a cluster so small that many fit on one machine.
@@ -29,11 +29,11 @@ spec:
 }
 
 /// Creates a cluster of this size, waits until it is Ready, and puts load on it.
-pub async fn loaded(story: &Story, replicas: u32) -> Result<(Store, Load)> {
-    let store = Store::open(&story.cluster, &story.namespace, "store").await?;
-    story.apply(&small(&store.name, replicas)).await?;
-    store.ready(i32::try_from(replicas)?, READY_LIMIT).await?;
+pub async fn loaded(test: &TestContext, replicas: u32) -> Result<(Store, Load)> {
+    let store = Store::open(&test.cluster, &test.namespace, "store").await?;
+    test.apply(&small(&store.name, replicas)).await?;
+    store.ready(i32::try_from(replicas)?, READY_TIMEOUT).await?;
     let load = Load::start(&store, "load").await?;
-    load.goes_on(100).await?;
+    load.await_creates(100).await?;
     Ok((store, load))
 }

@@ -18,7 +18,7 @@ use tokio::task::JoinHandle;
 
 /// The API server itself ends a watch after five minutes. No change here takes that long.
 const WATCH_SECONDS: u32 = 290;
-const ASK_AGAIN: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Everything that was written since `start`. Recording ends when this is dropped.
 pub struct History {
@@ -88,7 +88,7 @@ impl<K: Clone> Record<K> {
                 "{what}: timed out after {} s",
                 limit.as_secs()
             );
-            tokio::time::sleep(ASK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }

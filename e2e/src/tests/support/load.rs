@@ -29,9 +29,9 @@ const QUEUE: &str = "load";
 const LEASE_MS: u64 = 10_000;
 /// Outlasts any fault that a test injects. A call that times out fails the test.
 const CALL_DEADLINE: Duration = Duration::from_secs(90);
-const GO_ON_LIMIT: Duration = Duration::from_secs(90);
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(90);
 /// Time for in-flight calls and the remaining tasks to finish.
-const FINISH_LIMIT: Duration = Duration::from_secs(180);
+const FINISH_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Producers and workers that run on a store.
 pub struct Load {
@@ -96,14 +96,14 @@ impl Load {
     }
 
     /// Waits until this many more tasks are acknowledged.
-    pub async fn goes_on(&self, tasks: usize) -> Result<()> {
+    pub async fn await_creates(&self, tasks: usize) -> Result<()> {
         let goal = self.work.ledger.progress.borrow().created + tasks;
         self.until(|now| now.created >= goal).await
     }
 
     async fn until(&self, met: impl FnMut(&Progress) -> bool) -> Result<()> {
         let mut progress = self.work.ledger.progress.subscribe();
-        let wait = timeout(GO_ON_LIMIT, progress.wait_for(met)).await;
+        let wait = timeout(PROGRESS_TIMEOUT, progress.wait_for(met)).await;
         wait.context("the store stopped accepting tasks")??;
         Ok(())
     }
@@ -116,7 +116,7 @@ impl Load {
 
     /// Stops creating, lets the workers finish, and checks everything that was acknowledged.
     pub async fn finish(mut self) -> Result<Ledger> {
-        let finish = timeout(FINISH_LIMIT, self.work.finish()).await;
+        let finish = timeout(FINISH_TIMEOUT, self.work.finish()).await;
         finish.context("some tasks were never claimed")??;
         let ledger = self.ledger();
         ledger.check(&self.queue.client).await?;
