@@ -1,52 +1,52 @@
-//! The operation in flight, and its form in status. A schema of Kubernetes cannot say which fields go with which step,
-//! so status has the fields of all jobs side by side. Only this file and `job` know that form.
+//! `status.operation`. A CRD schema cannot tie fields to steps, so status stores the fields of all jobs side by side.
+//! Only this module and `job` know that format.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::job::{Fields, Job, OperationKind, Step};
+use crate::job::{FlatJob, Job, OperationKind, Step};
 use crate::names::MemberId;
 
-/// A job in flight. A cluster has at most one.
+/// The job in progress. A cluster has at most one.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(into = "StoredOperation")]
 pub struct Operation {
-    /// Member numbers are reserved under this id, so a retry gets the same numbers again.
+    /// Member numbers are reserved under this ID, which makes a retry idempotent.
     pub id: String,
     pub job: Job,
     pub started_at: Time,
-    /// When the operation is overdue.
+    /// When the operation becomes overdue.
     pub deadline: Option<Time>,
 }
 
-/// An operation in flight. A cluster has at most one.
+/// The operation in progress. A cluster has at most one.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct StoredOperation {
-    /// Id of the operation. Member numbers are reserved under it, so a retry gets the same numbers again.
+    /// ID of the operation. Member numbers are reserved under it, which makes a retry idempotent.
     #[schemars(length(max = 64))]
     id: String,
     /// Kind of operation: Bootstrap, Adopt, ScaleOut, ScaleIn, Replace, Rollout, Recover, Restore,
     /// RestoreInPlace or RecoverClaims.
     kind: OperationKind,
-    /// The current step; the condition Progressing says what it waits for.
+    /// The current step. The Progressing condition reports what it is waiting for.
     step: Step,
-    /// The members that are added or removed; in a rollout, the one being restarted.
+    /// IDs of the members being added or removed. In a Rollout, the member being restarted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     members: Vec<MemberId>,
-    /// In a Replace, the member that is replaced, because it is lost or shares its node with another voter.
-    /// In a Recover or RecoverClaims, the member whose volume the new member takes.
+    /// In a Replace, the member being replaced. In a Recover or RecoverClaims, the member whose volume the new member
+    /// takes over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     replaces: Option<MemberId>,
-    /// In a RestoreInPlace, the UID of the TaskStoreRestore that has ordered it.
+    /// In a RestoreInPlace, the UID of the TaskStoreRestore that requested it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 36))]
     restore_uid: Option<String>,
-    /// When the operation was first recorded; a new operator does not reset it.
+    /// When the operation started. An operator restart does not reset it.
     started_at: Time,
-    /// When the condition Progressing reports the operation as overdue. The operation still continues.
+    /// When the Progressing condition starts to report the operation as overdue. The operation continues.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     deadline: Option<Time>,
 }
@@ -67,14 +67,14 @@ impl From<Operation> for StoredOperation {
     }
 }
 
-/// Reads `status.operation`. Fields that make no job count as no operation: no operator writes such fields, and an
-/// error would end the watch of all clusters.
+/// Deserializes `status.operation`. An invalid combination of fields reads as `None`: no operator writes one, and an
+/// error would break the watch on all clusters.
 pub(crate) fn read<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Operation>, D::Error> {
     Ok(
         Option::deserialize(from)?.and_then(|stored: StoredOperation| {
-            // Operators from before `restoreUid` wrote the UID into the id.
+            // Operators that predate `restoreUid` stored the UID in the ID.
             let in_id = stored.id.strip_prefix("restore-").map(str::to_owned);
-            let job = Job::read(&Fields {
+            let job = Job::read(&FlatJob {
                 kind: stored.kind,
                 step: stored.step,
                 members: stored.members,
@@ -97,19 +97,19 @@ mod tests {
 
     use crate::TaskStoreClusterStatus;
 
-    /// Reads an operation with these fields from a status, and writes it again.
-    fn again(mut fields: Value) -> (Value, Value) {
+    /// Returns an operation with these fields before and after a round trip.
+    fn round_trip(mut fields: Value) -> (Value, Value) {
         fields["startedAt"] = json!("2026-01-31T12:00:00Z");
         let status = json!({ "operation": fields });
         let status: TaskStoreClusterStatus = serde_json::from_value(status).expect("a status");
         (fields, json!(status)["operation"].take())
     }
 
-    /// The rows are all forms that any release has written.
+    /// Covers every format that a release has written.
     #[test]
-    fn every_stored_operation_is_read_and_written_as_it_was() {
+    fn stored_operations_round_trip() {
         let (one, two) = (json!({"members": [4]}), json!({"members": [4, 5]}));
-        let heir = json!({"members": [4], "replaces": 2});
+        let target = json!({"members": [4], "replaces": 2});
         let ordered = json!({"members": [4], "restoreUid": "uid"});
         let joins = "CreateMembers AddLearners CatchUp Promote HandOver Retire";
         for (kind, steps, data) in [
@@ -119,12 +119,12 @@ mod tests {
             ("ScaleOut", joins, &two),
             ("ScaleIn", "CloseBudget HandOver Remove Retire", &two),
             ("Replace", "Reserve", &json!({"replaces": 2})),
-            ("Replace", joins, &heir),
+            ("Replace", joins, &target),
             ("Rollout", "CloseBudget HandOver Restart Rejoin", &one),
-            ("Recover", "StopMembers Rewrite Start", &heir),
-            ("RecoverClaims", "Rewrite Start", &heir),
+            ("Recover", "StopMembers Rewrite Start", &target),
+            ("RecoverClaims", "Rewrite Start", &target),
             ("Restore", "Fill Start", &one),
-            ("Restore", "Fill Start", &heir),
+            ("Restore", "Fill Start", &target),
             ("RestoreInPlace", "Fill StopMembers Retire Start", &ordered),
         ] {
             for step in steps.split(' ') {
@@ -132,15 +132,15 @@ mod tests {
                 (fields["kind"], fields["step"]) = (json!(kind), json!(step));
                 (fields["id"], fields["deadline"]) =
                     (json!("restore-2"), json!("2026-01-31T12:10:00Z"));
-                let (stored, written) = again(fields);
+                let (stored, written) = round_trip(fields);
                 assert_eq!(written, stored);
             }
         }
     }
 
     #[test]
-    fn the_first_release_named_the_restore_in_the_id() {
-        let (mut stored, written) = again(json!({
+    fn reads_legacy_restore_uid_from_the_id() {
+        let (mut stored, written) = round_trip(json!({
             "id": "restore-uid-7", "kind": "RestoreInPlace", "step": "Retire", "members": [4],
         }));
         stored["restoreUid"] = json!("uid-7");
@@ -148,14 +148,14 @@ mod tests {
     }
 
     #[test]
-    fn a_step_without_its_data_or_of_another_job_is_no_operation() {
+    fn invalid_operation_reads_as_none() {
         for fields in [
             json!({"id": "a", "kind": "Recover", "step": "Rewrite", "members": [4]}),
             json!({"id": "a", "kind": "Rollout", "step": "Restart"}),
             json!({"id": "a", "kind": "ScaleOut", "step": "CatchUp"}),
             json!({"id": "a", "kind": "ScaleIn", "step": "Fill", "members": [4]}),
         ] {
-            assert_eq!(again(fields).1, Value::Null);
+            assert_eq!(round_trip(fields).1, Value::Null);
         }
     }
 }

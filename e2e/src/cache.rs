@@ -1,7 +1,7 @@
-//! A cache of build results outside the tree. Each is found by the hash of all its inputs.
+//! A cache of build results outside the source tree, keyed by the hash of their inputs.
 //!
-//! An entry is a folder that appears by one rename, so a killed build leaves only a temporary
-//! folder, which the next build of that name removes.
+//! An entry is a directory that is published by an atomic rename, so a killed build leaves only a temporary directory,
+//! which the next build removes.
 
 use anyhow::{Context, Result};
 use std::fs;
@@ -9,13 +9,13 @@ use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-/// How many older entries of one name are kept beside the newest, so that switching branches needs no new build.
+/// Older entries kept per name, so that switching branches does not rebuild.
 const OLDER_KEPT: usize = 3;
 
 /// `$XDG_CACHE_HOME/taskstore`, or `~/.cache/taskstore`.
 pub fn root() -> Result<PathBuf> {
     let base = match std::env::var_os("XDG_CACHE_HOME") {
-        Some(folder) => PathBuf::from(folder),
+        Some(dir) => PathBuf::from(dir),
         None => PathBuf::from(
             std::env::var_os("HOME").context("neither XDG_CACHE_HOME nor HOME is set")?,
         )
@@ -24,7 +24,7 @@ pub fn root() -> Result<PathBuf> {
     Ok(base.join("taskstore"))
 }
 
-/// Hash of everything an entry is made from.
+/// Hash of all inputs of an entry.
 #[derive(Default)]
 pub struct Key(blake3::Hasher);
 
@@ -49,7 +49,7 @@ impl Key {
     }
 }
 
-/// The entry's folder, made by `build` (which gets an empty folder to fill) when it is not there.
+/// Returns the entry's directory. On a miss, `build` fills an empty directory first.
 pub async fn entry<F>(
     kind: &str,
     name: &str,
@@ -59,15 +59,15 @@ pub async fn entry<F>(
 where
     F: Future<Output = Result<()>>,
 {
-    let shelf = root()?.join(kind);
-    let finished = shelf.join(format!("{name}-{}", key.short()));
+    let parent = root()?.join(kind);
+    let finished = parent.join(format!("{name}-{}", key.short()));
     if finished.is_dir() {
         return Ok(finished);
     }
-    let fresh = shelf.join(format!(".{name}.new"));
-    fs::create_dir_all(&shelf)?;
-    // Two sessions may want the same entry: the second waits and then finds it.
-    let _lock = lock(&shelf.join(format!(".{name}.lock"))).await?;
+    let fresh = parent.join(format!(".{name}.new"));
+    fs::create_dir_all(&parent)?;
+    // If two processes want the same entry, the second waits and then finds it.
+    let _lock = lock(&parent.join(format!(".{name}.lock"))).await?;
     if finished.is_dir() {
         return Ok(finished);
     }
@@ -77,11 +77,11 @@ where
     fs::create_dir(&fresh)?;
     build(fresh.clone()).await?;
     fs::rename(&fresh, &finished)?;
-    forget_old(&shelf, name)?;
+    evict_old(&parent, name)?;
     Ok(finished)
 }
 
-/// An exclusive lock that ends with the returned file, also when the process is killed.
+/// Takes an exclusive lock, which is released when the file is closed or the process dies.
 pub async fn lock(path: &Path) -> Result<fs::File> {
     let file = fs::OpenOptions::new()
         .create(true)
@@ -95,10 +95,10 @@ pub async fn lock(path: &Path) -> Result<fs::File> {
     .await?
 }
 
-fn forget_old(shelf: &Path, name: &str) -> Result<()> {
+fn evict_old(parent: &Path, name: &str) -> Result<()> {
     let prefix = format!("{name}-");
     let mut entries: Vec<(SystemTime, PathBuf)> = Vec::new();
-    for entry in fs::read_dir(shelf)? {
+    for entry in fs::read_dir(parent)? {
         let entry = entry?;
         let file = entry.file_name();
         let rest = file.to_str().and_then(|file| file.strip_prefix(&prefix));

@@ -1,18 +1,20 @@
-//! Turns the commands on the pages of the manual into scripts that tests run. The word after a fence's language says
-//! where a block runs. Readers do not see that word.
+//! Turns the code blocks of the manual into test scripts. The word after a fence's language, which readers do not see,
+//! says where the block runs.
 //!
 //! ```text
-//! sh dev      against one member on this machine      yaml apply   kubectl applies it, between the `cluster` blocks
-//! sh cluster  on a Kubernetes with the operator       bash file F  is written to F, for the blocks behind it;
-//! sh python   on this machine, with Python                         python and yaml files, too
-//! sh shown WHY  nowhere, and why
+//! sh dev        against one member on this machine
+//! sh cluster    on a Kubernetes cluster with the operator
+//! sh python     on this machine, with Python
+//! sh shown WHY  never, for the given reason
+//! yaml apply    applied with kubectl, in order with the `cluster` blocks
+//! bash file F   written to F for later blocks; also `python file` and `yaml file`
 //! ```
 
-use std::fmt::Write;
+use std::fmt::{self, Write};
 
 /// Where blocks run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum Target {
     Dev,
     Cluster,
     Python,
@@ -20,20 +22,40 @@ pub enum Place {
 
 #[derive(Debug, PartialEq, Eq)]
 enum Fence<'a> {
-    Run(Place),
+    Run(Target),
     Apply,
     File(&'a str),
     /// Not run.
     Shown,
 }
 
-/// Background jobs of a page end with its script.
+/// A code fence that looks runnable, but does not say where it runs.
+#[derive(Debug, PartialEq, Eq)]
+pub struct UnknownFence {
+    line: usize,
+    info: String,
+}
+
+impl fmt::Display for UnknownFence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { line, info } = self;
+        write!(
+            f,
+            "line {line}: `{info}` must be sh dev, sh cluster, sh python, sh shown WHY, yaml apply, or bash, python \
+             or yaml file NAME"
+        )
+    }
+}
+
+impl std::error::Error for UnknownFence {}
+
+/// Kills a page's background jobs when its script exits.
 const BEGIN: &str = "set -eu\ntrap 'kill $(jobs -p) 2> /dev/null || true' EXIT\n";
 /// Ends a here-document. No page has such a line.
 const END: &str = "END-OF-THE-BLOCK";
 
-/// Returns all blocks of a page for one place, in order, as one bash script, or `None` if there are none.
-pub fn script(page: &str, place: Place) -> Result<Option<String>, String> {
+/// Returns a page's blocks for one target as a bash script, or `None` if there are none.
+pub fn script(page: &str, target: Target) -> Result<Option<String>, UnknownFence> {
     let mut script = BEGIN.to_owned();
     let mut runs = false;
     let mut lines = page.lines().enumerate();
@@ -41,7 +63,10 @@ pub fn script(page: &str, place: Place) -> Result<Option<String>, String> {
         let Some(info) = line.trim_start().strip_prefix("```") else {
             continue;
         };
-        let fence = fence(info).map_err(|why| format!("line {}: {why}", at + 1))?;
+        let fence = fence(info).ok_or_else(|| UnknownFence {
+            line: at + 1,
+            info: info.to_owned(),
+        })?;
         let indent = line.len() - line.trim_start().len();
         let block = lines.by_ref().map(|(_, line)| line);
         let block = block.take_while(|line| line.trim() != "```");
@@ -49,42 +74,38 @@ pub fn script(page: &str, place: Place) -> Result<Option<String>, String> {
         let block = block.map(|line| line.get(indent..).unwrap_or_default());
         let text: String = block.flat_map(|line| [line, "\n"]).collect();
         let written = match fence {
-            Fence::Run(here) if here == place => {
+            Fence::Run(here) if here == target => {
                 runs = true;
                 script.push_str(&text);
                 Ok(())
             }
-            Fence::Apply if place == Place::Cluster => {
+            Fence::Apply if target == Target::Cluster => {
                 write!(script, "kubectl apply -f - <<'{END}'\n{text}{END}\n")
             }
             Fence::File(name) => write!(script, "cat > {name} <<'{END}'\n{text}{END}\n"),
             Fence::Run(_) | Fence::Apply | Fence::Shown => Ok(()),
         };
-        written.expect("a String takes everything that is written to it");
+        written.expect("writing to a String cannot fail");
     }
     Ok(runs.then_some(script))
 }
 
-/// Reads the words after a fence. A shell block without a known word is an error, because it would never be tested.
-fn fence(info: &str) -> Result<Fence<'_>, String> {
+/// Parses a fence's info string. Returns `None` for an unmarked shell block, because it would never be tested.
+fn fence(info: &str) -> Option<Fence<'_>> {
     let words: Vec<&str> = info.split_whitespace().collect();
     match words.as_slice() {
-        ["sh", "dev"] => Ok(Fence::Run(Place::Dev)),
-        ["sh", "cluster"] => Ok(Fence::Run(Place::Cluster)),
-        ["sh", "python"] => Ok(Fence::Run(Place::Python)),
-        ["sh", "shown", _, ..] => Ok(Fence::Shown),
-        ["yaml", "apply"] => Ok(Fence::Apply),
-        ["bash" | "python" | "yaml", "file", name] => Ok(Fence::File(name)),
-        ["sh" | "bash" | "shell" | "console", ..] | ["yaml" | "python", _, ..] => Err(format!(
-            "`{info}` is none of sh dev, sh cluster, sh python, sh shown WHY, yaml apply, and bash, python or yaml \
-             file NAME"
-        )),
-        _ => Ok(Fence::Shown),
+        ["sh", "dev"] => Some(Fence::Run(Target::Dev)),
+        ["sh", "cluster"] => Some(Fence::Run(Target::Cluster)),
+        ["sh", "python"] => Some(Fence::Run(Target::Python)),
+        ["sh", "shown", _, ..] => Some(Fence::Shown),
+        ["yaml", "apply"] => Some(Fence::Apply),
+        ["bash" | "python" | "yaml", "file", name] => Some(Fence::File(name)),
+        ["sh" | "bash" | "shell" | "console", ..] | ["yaml" | "python", _, ..] => None,
+        _ => Some(Fence::Shown),
     }
 }
 
-/// Replaces words of a script, such as the port and the bucket that a page names. A replacement of several lines is
-/// indented like the line that it replaces.
+/// Replaces strings in a script, such as a port or a bucket. A multi-line replacement keeps the line's indentation.
 pub fn rewritten(script: &str, words: &[(&str, String)]) -> String {
     let line = |line: &str| {
         let indent = &line[..line.len() - line.trim_start().len()];
@@ -129,20 +150,20 @@ nine
 ";
 
     #[test]
-    fn each_place_gets_its_blocks_in_order() {
+    fn each_target_gets_its_blocks_in_order() {
         let file = format!("cat > seven.sh <<'{END}'\neight\n{END}\n");
         let apply = format!("kubectl apply -f - <<'{END}'\nkind: Four\n{END}\n");
         let dev = format!("{BEGIN}one\n{file}");
-        assert_eq!(script(PAGE, Place::Dev), Ok(Some(dev)));
+        assert_eq!(script(PAGE, Target::Dev), Ok(Some(dev)));
         let cluster = format!("{BEGIN}two <<X\n  three\nX\n{apply}{file}");
-        assert_eq!(script(PAGE, Place::Cluster), Ok(Some(cluster)));
+        assert_eq!(script(PAGE, Target::Cluster), Ok(Some(cluster)));
         let python = format!("{BEGIN}{file}nine\n");
-        assert_eq!(script(PAGE, Place::Python), Ok(Some(python)));
-        assert_eq!(script("```json\n{}\n```\n", Place::Dev), Ok(None));
+        assert_eq!(script(PAGE, Target::Python), Ok(Some(python)));
+        assert_eq!(script("```json\n{}\n```\n", Target::Dev), Ok(None));
     }
 
     #[test]
-    fn a_shell_block_without_a_known_word_is_refused_by_its_line() {
+    fn unmarked_shell_block_is_rejected_with_its_line() {
         for info in [
             "sh",
             "sh shown",
@@ -152,16 +173,16 @@ nine
             "yaml aply",
             "python flie a.py",
         ] {
-            let refused = script(&format!("\n```{info}\n```\n"), Place::Dev);
+            let refused = script(&format!("\n```{info}\n```\n"), Target::Dev);
             assert!(
-                refused.is_err_and(|why| why.starts_with(&format!("line 2: `{info}`"))),
+                refused.is_err_and(|why| why.to_string().starts_with(&format!("line 2: `{info}`"))),
                 "{info}"
             );
         }
     }
 
     #[test]
-    fn words_are_replaced_as_far_in_as_they_stand() {
+    fn replacements_keep_indentation() {
         let words = [
             ("localhost:7400", "localhost:1".to_owned()),
             ("region: here", "endpoint: a\npathStyle: true".to_owned()),

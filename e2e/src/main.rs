@@ -1,77 +1,79 @@
-//! Command line of everything that runs around the product: `cargo cluster`, `cargo verify`, …
+//! The harness CLI behind `cargo cluster`, `cargo e2e`, `cargo verify` and the other aliases.
 
 use anyhow::Result;
 use clap::{Parser, Subcommand};
+use e2e::cluster::{Cluster, install, local};
 use e2e::progress::say;
-use e2e::{
-    alone, artifacts, cluster::Cluster, demo, install, local, manifest, peers, stories, verify,
-};
+use e2e::release::{artifacts, manifest};
+use e2e::{demo, operator_only, peers, tests, verify};
 use std::process::ExitCode;
 
 #[derive(Parser)]
 #[command(
     name = "taskstore-e2e",
-    about = "The local Kubernetes, the demo, the stories and all checks"
+    about = "Development harness: local Kubernetes, demo, e2e tests, checks and releases"
 )]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
 }
 
-#[derive(Subcommand)]
+#[derive(Subcommand, Debug)]
 enum Command {
-    /// All files of a release: images, programs, charts, `install.yaml`, the Python package, checksums.
+    /// Build a release: images, binaries, charts, `install.yaml`, the Python package and checksums
     Artifacts(artifacts::Artifacts),
-    /// A real Kubernetes on this machine, with an S3 server beside it.
+    /// Manage a local Kubernetes cluster with an S3 server
     ///
-    /// Pods reach the S3 server at https://s3.bucket.svc:7070, this machine at https://198.18.0.3:7070; with
-    /// the path style, and pods the bucket `backups` without it too. Its certificate is of the CA in /var/lib/taskstore-local/pki/ca.crt, its access key id is
-    /// taskstore-local and the secret key is in pki/s3-secret-access-key beside it. A folder in
-    /// /var/lib/taskstore-local-buckets is a bucket.
+    /// Pods reach the S3 server at https://s3.bucket.svc:7070, and this machine at https://198.18.0.3:7070, with
+    /// path-style addressing. Pods can also use virtual-hosted addressing for the bucket `backups`. The CA is
+    /// /var/lib/taskstore-local/pki/ca.crt, the access key ID is taskstore-local, and the secret key is in
+    /// s3-secret-access-key in the same directory. Each directory in /var/lib/taskstore-local-buckets is a bucket.
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// The main job on real input: the machine's Debian index through a replicated store.
+    /// Run the demo: process the Debian package index while killing the leader and the operator
     Demo(demo::Settings),
-    /// The operator alone before a real API server: a crash at every effect, and what many clusters cost it.
-    Operator(alone::Selection),
-    /// Builds both images, pushes them to a registry, and prints the command that installs them.
+    /// Test the operator against a real API server: crash recovery, and load with many clusters
+    Operator(operator_only::Selection),
+    /// Build and push both images, and print the install command
     Images(artifacts::Images),
-    /// Writes `charts/install.yaml` anew from both charts.
+    /// Regenerate `charts/install.yaml` from both charts
     Manifest,
     /// The speed of the store beside that of Redis with two replicas.
     Peers(peers::Settings),
-    /// User stories on a Kubernetes; all of them, or those named.
-    Stories(stories::Selection),
-    /// All checks and tests; or the named parts.
+    /// Run end-to-end tests on Kubernetes
+    #[command(alias = "stories")]
+    E2e(tests::Selection),
+    /// Run all checks and tests, or the named ones
     Verify(verify::Selection),
 }
 
-#[derive(Subcommand)]
+#[derive(Subcommand, Debug)]
 enum ClusterCommand {
-    /// Brings it up; does nothing when it is up, and switches killed nodes on again.
+    /// Create the cluster, or restart its killed nodes
     Up,
-    /// Removes it without a trace.
+    /// Delete the cluster
     Down {
-        /// Leaves what is in the S3 server's buckets; the next `up` serves it again, under another secret key.
+        /// Keep the S3 buckets. The next `up` serves them again, with a new secret key
         #[arg(long)]
         keep_bucket: bool,
     },
-    /// Says which of its machines and daemons run.
+    /// Show which machines and daemons are running
     Status,
-    /// Builds the product's images, puts them onto every node and installs the operator.
+    /// Build the images, load them onto every node and install the operator
     Install,
-    /// Cuts a node's power.
+    /// Power off a node
     Kill { node: String },
-    /// Switches a killed node on again.
+    /// Power on a killed node
     Start { node: String },
-    /// Drops all packets between these nodes and all others.
+    /// Partition these nodes from all others
     Cut {
         #[arg(required = true)]
         nodes: Vec<String>,
     },
-    /// Ends `cut`.
-    Mend { node: String },
-    /// Makes volumes: the control plane runs this.
+    /// Reconnect a partitioned node
+    #[command(alias = "mend")]
+    Heal { node: String },
+    /// Run the volume provisioner (used by the control plane)
     #[command(hide = true)]
     Provision(local::Provisioner),
 }
@@ -90,17 +92,19 @@ async fn main() -> ExitCode {
 async fn run(command: Command) -> Result<ExitCode> {
     match command {
         Command::Artifacts(settings) => {
-            let folder = artifacts::write(&settings).await?;
-            println!("{}", folder.display());
+            let dir = artifacts::write(&settings).await?;
+            println!("{}", dir.display());
             Ok(ExitCode::SUCCESS)
         }
         Command::Cluster(command) => cluster(command).await.map(|()| ExitCode::SUCCESS),
         Command::Demo(settings) => demo::main(&settings).await,
-        Command::Operator(selection) => alone::main(&selection).await.map(|()| ExitCode::SUCCESS),
+        Command::Operator(selection) => operator_only::main(&selection)
+            .await
+            .map(|()| ExitCode::SUCCESS),
         Command::Images(settings) => artifacts::push(&settings).await.map(|()| ExitCode::SUCCESS),
         Command::Manifest => manifest::write().await.map(|()| ExitCode::SUCCESS),
         Command::Peers(settings) => peers::main(&settings).await.map(|()| ExitCode::SUCCESS),
-        Command::Stories(selection) => stories::main(&selection).await,
+        Command::E2e(selection) => tests::main(&selection).await,
         Command::Verify(selection) => verify::main(&selection).await,
     }
 }
@@ -110,8 +114,8 @@ async fn cluster(command: ClusterCommand) -> Result<()> {
         ClusterCommand::Up => up().await,
         ClusterCommand::Down { keep_bucket } => {
             let buckets = match keep_bucket {
-                true => local::Buckets::Stay,
-                false => local::Buckets::Go,
+                true => local::Buckets::Keep,
+                false => local::Buckets::Delete,
             };
             local::down(buckets).await
         }
@@ -127,10 +131,10 @@ async fn cluster(command: ClusterCommand) -> Result<()> {
         ClusterCommand::Kill { node } => local::kill(local::node(&node)?).await,
         ClusterCommand::Start { node } => local::start(local::node(&node)?).await,
         ClusterCommand::Cut { nodes } => {
-            let island = nodes.iter().map(|node| local::node(node));
-            local::cut(&island.collect::<Result<Vec<_>>>()?).await
+            let partition = nodes.iter().map(|node| local::node(node));
+            local::cut(&partition.collect::<Result<Vec<_>>>()?).await
         }
-        ClusterCommand::Mend { node } => local::mend(local::node(&node)?).await,
+        ClusterCommand::Heal { node } => local::heal(local::node(&node)?).await,
         ClusterCommand::Provision(provisioner) => provisioner.run().await,
     }
 }
@@ -140,14 +144,46 @@ async fn up() -> Result<()> {
     let found = local::up().await?;
     local::serve_buckets().await?;
     let state = match found {
-        local::Found::Made => format!("up after {:.1} s", start.elapsed().as_secs_f64()),
-        local::Found::Running => "already up".to_owned(),
+        local::Startup::Created => format!("up after {:.1} s", start.elapsed().as_secs_f64()),
+        local::Startup::Running => "already up".to_owned(),
     };
-    say(&format!("The local Kubernetes is {state}. To use it:"));
+    say(&format!("The local cluster is {state}. To use it:"));
     println!(
         "export KUBECONFIG={}",
         local::layout::kubeconfig().display()
     );
     println!("export PATH={}/bin:$PATH", local::layout::STATE);
     Ok(())
+}
+
+#[cfg(test)]
+mod cli_tests {
+    use super::*;
+
+    fn parse(line: &str) -> Result<Command, clap::Error> {
+        let words = ["harness"].into_iter().chain(line.split(' '));
+        Arguments::try_parse_from(words).map(|arguments| arguments.command)
+    }
+
+    #[test]
+    fn aliases_mean_the_same_as_the_documented_names() {
+        for (alias, documented) in [
+            ("stories create", "e2e create"),
+            ("e2e --slice 7", "e2e --sample 7"),
+            ("cluster mend worker-1", "cluster heal worker-1"),
+            ("verify stories page", "verify e2e ui"),
+            (
+                "artifacts --registry r --only-here",
+                "artifacts --registry r --native-only",
+            ),
+        ] {
+            let parsed = |line| format!("{:?}", parse(line).expect(line));
+            assert_eq!(parsed(alias), parsed(documented));
+        }
+    }
+
+    #[test]
+    fn unknown_check_is_rejected() {
+        assert!(parse("verify fmt nonsense").is_err());
+    }
 }

@@ -1,9 +1,9 @@
-//! Programs of this checkout, compiled as `.cargo/config.toml` says, and where the checkout lies.
+//! Builds this checkout's binaries with the aliases in `.cargo/config.toml`.
 
 use crate::host;
-use crate::images::Architecture;
 use crate::process::{output, program};
 use crate::progress::step;
+use crate::release::images::Architecture;
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
@@ -11,21 +11,21 @@ use std::sync::LazyLock;
 
 /// The member.
 pub const NODE: &str = "taskstore";
-/// A member that plays the next version: it knows one more feature level.
+/// A member that simulates the next version, with one more feature level.
 pub const NEXT_NODE: &str = "taskstore-next-version";
 pub const OPERATOR: &str = "taskstore-operator";
 pub const PLUGIN: &str = "kubectl-taskstore";
 
-/// How programs are built. Each way is an alias of cargo, and has the folder of its profile.
+/// A build profile, each with its own cargo alias.
 #[derive(Clone, Copy, Debug)]
 pub enum Build {
-    /// For the demo and the stories.
+    /// For the demo and the tests.
     Quick,
     /// For images.
     Image,
 }
 
-/// Compiles these programs quickly, in one call of cargo, and returns the folder that holds them.
+/// Builds these binaries with the quick profile, and returns their directory.
 pub async fn compile(names: &[&str]) -> Result<PathBuf> {
     compile_as(Build::Quick, names).await
 }
@@ -35,7 +35,7 @@ pub async fn compile_as(build: Build, names: &[&str]) -> Result<PathBuf> {
     run(build, &format!("Compile {}", names.join(", ")), named).await
 }
 
-/// Compiles for these architectures side by side, and returns the folder of each.
+/// Compiles for these architectures concurrently, and returns the directory of each.
 pub async fn compile_for(
     build: Build,
     names: &[&str],
@@ -50,33 +50,33 @@ pub async fn compile_for(
         let library = output(&mut ask).await?;
         ensure!(
             Path::new(library.trim()).is_dir(),
-            "Rust has no library for {target}: run `rustup target add {target}`, or leave it out with --only-here"
+            "Rust has no library for {target}: run `rustup target add {target}`, or skip it with --native-only"
         );
         let (package, linker) = (
             format!("gcc-{}-linux-gnu", architecture.rust.replace('_', "-")),
             format!("{}-linux-gnu-gcc", architecture.rust),
         );
-        host::bring(&[(&package, &linker)]).await?;
+        host::ensure_packages(&[(&package, &linker)]).await?;
         targets.push(format!("--target={target}"));
         targets.push(format!("--config=target.{target}.linker='{linker}'"));
     }
     let named = names.iter().flat_map(|name| ["--bin", name]);
     let what = named.chain(targets.iter().map(String::as_str));
     let own = run(build, &format!("Compile {}", names.join(", ")), what).await?;
-    let profile = own.file_name().context("a profile has a folder")?;
-    let target = target_folder().await?;
-    let folder = |one: &Architecture| target.join(host.replacen(here.rust, one.rust, 1));
+    let profile = own.file_name().context("a profile has a directory")?;
+    let target = target_dir().await?;
+    let dir = |one: &Architecture| target.join(host.replacen(here.rust, one.rust, 1));
     Ok(architectures
         .iter()
-        .map(|one| folder(one).join(profile))
+        .map(|one| dir(one).join(profile))
         .collect())
 }
 
 /// Compiles an example with the quick profile, and returns its path.
 pub async fn example(name: &str) -> Result<PathBuf> {
     let step = format!("Compile the example {name}");
-    let folder = run(Build::Quick, &step, ["--example", name]).await?;
-    Ok(folder.join("examples").join(name))
+    let dir = run(Build::Quick, &step, ["--example", name]).await?;
+    Ok(dir.join("examples").join(name))
 }
 
 async fn run<'a>(
@@ -84,35 +84,34 @@ async fn run<'a>(
     name: &str,
     what: impl IntoIterator<Item = &'a str>,
 ) -> Result<PathBuf> {
-    let (alias, folder) = match build {
+    let (alias, dir) = match build {
         Build::Quick => ("quick", "quick"),
         Build::Image => ("programs", "image"),
     };
     step(name, output(cargo(&[alias]).args(what))).await?;
-    let target = target_folder().await?.join(host_triple().await?);
-    Ok(target.join(folder))
+    let target = target_dir().await?.join(host_triple().await?);
+    Ok(target.join(dir))
 }
 
-/// The cargo that started us, or the one on the path, in the checkout. The variables about this package are
-/// removed: a build script that reads them would run again, and all its dependents would be compiled again.
+/// A cargo command in the checkout. This package's variables are removed, because a build script that reads them would
+/// rerun and trigger a rebuild.
 pub fn cargo(arguments: &[&str]) -> tokio::process::Command {
     let mut command = program(
         std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()),
         arguments,
     );
-    let told = std::env::vars_os().map(|(name, _)| name).filter(|name| {
+    let inherited = std::env::vars_os().map(|(name, _)| name).filter(|name| {
         let name = name.to_string_lossy();
         name.starts_with("CARGO_MANIFEST_") || name.starts_with("CARGO_PKG_")
     });
-    for name in told {
+    for name in inherited {
         command.env_remove(name);
     }
     command.current_dir(workspace());
     command
 }
 
-/// The folder in which cargo leaves what it builds.
-pub async fn target_folder() -> Result<PathBuf> {
+pub async fn target_dir() -> Result<PathBuf> {
     #[derive(Deserialize)]
     struct Metadata {
         target_directory: PathBuf,
@@ -130,15 +129,15 @@ async fn host_triple() -> Result<String> {
 pub fn workspace() -> &'static Path {
     harness()
         .parent()
-        .expect("this crate is one folder below the workspace")
+        .expect("this crate is one level below the workspace")
 }
 
-/// The folder of this crate in the checkout that cargo runs now. This program may have been compiled in another
-/// checkout, when two of them share a target folder.
+/// This crate's directory in the current checkout. The binary may have been built in another checkout that shares the
+/// target directory.
 pub fn harness() -> &'static Path {
-    static FOLDER: LazyLock<PathBuf> = LazyLock::new(|| {
+    static DIR: LazyLock<PathBuf> = LazyLock::new(|| {
         let now = std::env::var_os("CARGO_MANIFEST_DIR");
         now.map_or_else(|| env!("CARGO_MANIFEST_DIR").into(), PathBuf::from)
     });
-    &FOLDER
+    &DIR
 }

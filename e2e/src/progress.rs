@@ -1,22 +1,23 @@
-//! One line per step on standard error, with its time. A long step reports every 10 s that it still runs.
+//! Progress output: one timed line per step on stderr, and a heartbeat every 10 s during a long step.
 
 use anyhow::{Context, Result};
 use std::future::Future;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-const STILL_ALIVE_EVERY: Duration = Duration::from_secs(10);
-/// Shorter steps do not explain where a run's time went.
-const WORTH_TELLING: Duration = Duration::from_secs(5);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
+/// Shorter steps are left out of the time summary.
+const SUMMARY_THRESHOLD: Duration = Duration::from_secs(5);
 
-/// The steps of this run that took long, in the order in which they ended.
+/// The long steps of this run, in order of completion.
 static SPENT: Mutex<Vec<(String, Duration)>> = Mutex::new(Vec::new());
 
-/// Runs a step under a name that also opens its error.
+/// Runs a step. Its name is added as context to any error.
 pub async fn step<T>(name: &str, work: impl Future<Output = Result<T>>) -> Result<T> {
     let start = Instant::now();
     tokio::pin!(work);
-    let mut ticks = tokio::time::interval_at((start + STILL_ALIVE_EVERY).into(), STILL_ALIVE_EVERY);
+    let mut ticks =
+        tokio::time::interval_at((start + HEARTBEAT_INTERVAL).into(), HEARTBEAT_INTERVAL);
     loop {
         tokio::select! {
             done = &mut work => {
@@ -30,16 +31,16 @@ pub async fn step<T>(name: &str, work: impl Future<Output = Result<T>>) -> Resul
     }
 }
 
-/// Counts time towards `where_time_went`.
+/// Adds an entry to the time summary.
 pub fn spent(name: &str, time: Duration) {
-    if time >= WORTH_TELLING {
+    if time >= SUMMARY_THRESHOLD {
         let mut spent = SPENT.lock().expect("no holder panics");
         spent.push((name.to_owned(), time));
     }
 }
 
-/// Returns the long steps of this run, a line each. Steps that ran side by side add up to more than the whole.
-pub fn where_time_went() -> String {
+/// One line per long step. Concurrent steps add up to more than the total.
+pub fn time_summary() -> String {
     let spent = SPENT.lock().expect("no holder panics");
     let rows = spent.iter().map(|(name, time)| row(name, *time) + "\n");
     rows.collect()

@@ -1,12 +1,12 @@
-//! All checks by name. `cargo verify` runs every part in this order; `cargo verify fmt clippy`
-//! runs those two. The last line says how many parts passed and failed.
+//! `cargo verify`: runs all checks in order, or the named ones, and prints a summary.
 
+use crate::cluster::local::{self, Startup};
 use crate::cluster::{Cluster, Kind};
-use crate::local::{self, Found};
 use crate::process::{output, program};
 use crate::programs::{Build, NODE, OPERATOR, cargo, workspace};
 use crate::progress::say;
-use crate::{alone, binaries, charts, images, manifest, page, python, stories};
+use crate::release::{charts, images, manifest};
+use crate::{binaries, operator_only, page, python, tests};
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use futures::future::BoxFuture;
@@ -14,31 +14,31 @@ use std::process::ExitCode;
 use std::time::Instant;
 use tokio::process::Command;
 
-/// Which parts to run, and how much of them.
 #[derive(Args, Debug)]
 pub struct Selection {
-    /// Names of parts; all without any.
-    pub parts: Vec<String>,
-    /// Runs every trial of the random tests and every story, as before a release.
+    /// Checks to run [default: all]
+    #[arg(value_parser = check_name)]
+    pub checks: Vec<String>,
+    /// Run all e2e tests and all iterations of the randomized tests, as before a release
     #[arg(long)]
     pub all: bool,
-    /// Any text. It chooses the trials of the random tests and those stories that were never played here.
-    #[arg(long, value_name = "TEXT")]
+    /// Seed for the randomized tests and the sample of e2e tests
+    #[arg(long)]
     pub seed: Option<String>,
-    /// Prints the names and ends.
+    /// List the checks and exit
     #[arg(long)]
     pub list: bool,
 }
 
-/// How much of the random tests and of the stories a run takes.
+/// How much of the randomized and e2e tests to run.
 #[derive(Clone, Debug)]
-enum Extent {
+enum Coverage {
     All,
     /// A sample, which the seed chooses.
     Sample(String),
 }
 
-impl std::fmt::Display for Extent {
+impl std::fmt::Display for Coverage {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::All => write!(f, "--all"),
@@ -47,80 +47,85 @@ impl std::fmt::Display for Extent {
     }
 }
 
-struct Part {
+struct Check {
     name: &'static str,
     what: &'static str,
-    run: fn(Extent) -> BoxFuture<'static, Result<()>>,
+    run: fn(Coverage) -> BoxFuture<'static, Result<()>>,
 }
 
-macro_rules! parts {
+macro_rules! checks {
     ($($name:literal $what:literal => $function:expr;)*) => {
-        vec![$(Part {
+        vec![$(Check {
             name: $name,
             what: $what,
-            run: |extent| Box::pin($function(extent)),
+            run: |coverage| Box::pin($function(coverage)),
         }),*]
     };
 }
 
-/// Returns the parts in the order of a run. The quickest come first, so that a slip shows in seconds.
-fn parts() -> Vec<Part> {
-    parts! {
+/// The fastest checks come first, so that a mistake shows in seconds.
+fn checks() -> Vec<Check> {
+    checks! {
         "fmt" "formatting of Rust and Go" => |_| fmt();
-        "imports" "who imports whom, and what a file must hold" => |_| only("tidy");
+        "imports" "import rules and file conventions" => |_| only("tidy");
         "clippy" "lints of all code" => |_| clippy();
-        "generated" "committed YAML and code equal what the types and the protocol generate" => |_| only("generated");
+        "generated" "generated files are up to date" => |_| only("generated");
         "test" "all tests that need no cluster" => test;
-        "python" "the Python package: lints, types, tests and its page" => |_| python::check();
-        "azure" "backups in Azure's storage, which its emulator plays" => |_| azure();
-        "upgrade" "a rolling update under load, from the earlier program that TASKSTORE_EARLIER names" => |_| upgrade();
-        "workflow" "the workflow that publishes a release" => |_| workflow();
-        "charts" "charts lint and render, also to charts/install.yaml" => |_| charts();
-        "images" "both images hold one file and do not run as root; with --all, they are small" => image_contents;
-        "page" "the page of a store in a real browser" => |_| page::check();
-        "operator" "a crash at every effect of a create before a real API server, and what 20 clusters cost" => |_| before_api_server();
-        "stories" "user stories on a real Kubernetes" => play;
+        "python" "the Python package: lints, types, tests and docs" => |_| python::check();
+        "azure" "backups against the Azure Storage emulator" => |_| azure();
+        "upgrade" "a rolling update under load, from the older binary in TASKSTORE_EARLIER" => |_| upgrade();
+        "workflow" "lints of the release workflow" => |_| workflow();
+        "charts" "Helm charts, alerts and charts/install.yaml" => |_| charts();
+        "images" "both images contain one file and run as non-root; with --all, their size" => image_contents;
+        "ui" "the web UI in a real browser" => |_| page::check();
+        "operator" "operator crashes during a create, and its load with 20 clusters, against a real API server" => |_| operator_scenario();
+        "e2e" "end-to-end tests on a real Kubernetes cluster" => e2e;
     }
 }
 
+/// Parses the name of a check, or its alias.
+fn check_name(given: &str) -> Result<String> {
+    let name = match given {
+        "stories" => "e2e",
+        "page" => "ui",
+        name => name,
+    };
+    if !checks().iter().any(|check| check.name == name) {
+        bail!("unknown check; see --list");
+    }
+    Ok(name.to_owned())
+}
+
 pub async fn main(selection: &Selection) -> Result<ExitCode> {
-    let all = parts();
+    let all = checks();
     if selection.list {
         all.iter()
-            .for_each(|part| println!("{:<10} {}", part.name, part.what));
+            .for_each(|check| println!("{:<10} {}", check.name, check.what));
         return Ok(ExitCode::SUCCESS);
     }
-    let unknown: Vec<&String> = selection
-        .parts
-        .iter()
-        .filter(|name| !all.iter().any(|part| part.name == **name))
-        .collect();
-    if !unknown.is_empty() {
-        bail!("no part is called {unknown:?}; --list shows all");
-    }
-    let chosen = all.iter().filter(|part| {
-        selection.parts.is_empty() || selection.parts.iter().any(|name| name == part.name)
+    let chosen = all.iter().filter(|check| {
+        selection.checks.is_empty() || selection.checks.iter().any(|name| name == check.name)
     });
-    let extent = match (selection.all, &selection.seed) {
-        (true, _) => Extent::All,
-        (false, Some(seed)) => Extent::Sample(seed.clone()),
-        (false, None) => Extent::Sample(format!("{:08x}", fastrand::u32(..))),
+    let coverage = match (selection.all, &selection.seed) {
+        (true, _) => Coverage::All,
+        (false, Some(seed)) => Coverage::Sample(seed.clone()),
+        (false, None) => Coverage::Sample(format!("{:08x}", fastrand::u32(..))),
     };
     let mut lines = Vec::new();
     let mut failed = 0;
-    for part in chosen {
-        eprintln!("== {}: {}", part.name, part.what);
+    for check in chosen {
+        eprintln!("== {}: {}", check.name, check.what);
         let start = Instant::now();
-        let outcome = (part.run)(extent.clone()).await;
+        let outcome = (check.run)(coverage.clone()).await;
         let seconds = start.elapsed().as_secs_f64();
         if let Err(error) = &outcome {
-            eprintln!("{} failed: {error:#}", part.name);
-            eprintln!("To run it again: cargo verify {} {extent}", part.name);
+            eprintln!("{} failed: {error:#}", check.name);
+            eprintln!("To rerun it: cargo verify {} {coverage}", check.name);
             failed += 1;
         }
         lines.push(format!(
             "{:<10} {seconds:>7.1} s  {}",
-            part.name,
+            check.name,
             if outcome.is_ok() { "ok" } else { "FAILED" }
         ));
     }
@@ -148,16 +153,16 @@ async fn clippy() -> Result<()> {
     succeeded(clippy.args(["--", "-D", "warnings"])).await
 }
 
-/// Runs one test program, which every crate may have.
+/// Runs the integration test of this name in every crate that has one.
 async fn only(program: &str) -> Result<()> {
     cargo_run(&["quick-test", "--workspace", "--test", program]).await
 }
 
-async fn test(extent: Extent) -> Result<()> {
+async fn test(coverage: Coverage) -> Result<()> {
     let mut test = cargo(&["quick-test", "--workspace", "--no-fail-fast"]);
-    match extent {
-        Extent::All => test.env("TASKSTORE_TRIALS", "all"),
-        Extent::Sample(seed) => test.env("TASKSTORE_SEED", seed),
+    match coverage {
+        Coverage::All => test.env("TASKSTORE_TRIALS", "all"),
+        Coverage::Sample(seed) => test.env("TASKSTORE_SEED", seed),
     };
     succeeded(&mut test).await
 }
@@ -172,7 +177,7 @@ async fn azure() -> Result<()> {
 
 async fn upgrade() -> Result<()> {
     if std::env::var_os("TASKSTORE_EARLIER").is_none() {
-        say("left out: TASKSTORE_EARLIER names no `taskstore` of an earlier release");
+        say("skipped: set TASKSTORE_EARLIER to the `taskstore` binary of an earlier release");
         return Ok(());
     }
     let mut test = cargo(&["quick-test", "--workspace", "--test", "members"]);
@@ -192,20 +197,20 @@ async fn charts() -> Result<()> {
     charts::check().await
 }
 
-/// The images are built as people pull them only with `--all`, because that takes many minutes.
-async fn image_contents(extent: Extent) -> Result<()> {
-    if given().is_some() {
-        say("left out: a cluster of yours runs the images that you built and pushed");
+/// Release images take many minutes to build, so only `--all` checks them.
+async fn image_contents(coverage: Coverage) -> Result<()> {
+    if external_kubeconfig().is_some() {
+        say("skipped: an external cluster runs the images that you pushed");
         return Ok(());
     }
     crate::host::prepare().await?;
-    let product = match extent {
-        Extent::All => images::packed(Build::Image).await?,
-        Extent::Sample(_) => images::product().await?,
+    let product = match coverage {
+        Coverage::All => images::packed(Build::Image).await?,
+        Coverage::Sample(_) => images::product().await?,
     };
     for (image, name) in [(&product.node, NODE), (&product.operator, OPERATOR)] {
         let sizes = images::check(image, name).await?;
-        if matches!(extent, Extent::All) {
+        if matches!(coverage, Coverage::All) {
             images::check_size(image, &sizes)?;
         }
         say(&format!(
@@ -218,43 +223,43 @@ async fn image_contents(extent: Extent) -> Result<()> {
     Ok(())
 }
 
-/// Plays one story of the operator; `cargo operator` plays all.
-async fn before_api_server() -> Result<()> {
+/// Runs one operator scenario. `cargo operator` runs all.
+async fn operator_scenario() -> Result<()> {
     let arguments = ["--clusters", "20", "--story", "create-3"]
         .map(String::from)
         .to_vec();
-    alone::main(&alone::Selection { arguments }).await
+    operator_only::main(&operator_only::Selection { arguments }).await
 }
 
-/// Plays stories. A cluster that this brought up is taken down again; one that was there stays.
-async fn play(extent: Extent) -> Result<()> {
-    let selection = stories::Selection {
+/// Runs the e2e tests, and deletes the cluster afterwards if this run created it.
+async fn e2e(coverage: Coverage) -> Result<()> {
+    let selection = tests::Selection {
         names: Vec::new(),
-        slice: match extent {
-            Extent::All => None,
-            Extent::Sample(seed) => Some(seed),
+        sample: match coverage {
+            Coverage::All => None,
+            Coverage::Sample(seed) => Some(seed),
         },
         repeat: 1,
         minutes: 1,
-        // Stories mostly wait; those that need their nodes for themselves run alone in any case.
+        // Tests mostly wait, and those that need exclusive access run alone anyway.
         jobs: 3,
-        kubeconfig: given(),
+        kubeconfig: external_kubeconfig(),
         keep: false,
         installed: false,
         list: false,
     };
     let cluster = Cluster::open(selection.kubeconfig.as_deref()).await?;
-    let report = stories::run(&cluster, &selection).await;
-    if cluster.kind == Kind::Local(Found::Made) {
-        local::down(local::Buckets::Go)
+    let report = tests::run(&cluster, &selection).await;
+    if cluster.kind == Kind::Local(Startup::Created) {
+        local::down(local::Buckets::Delete)
             .await
-            .context("take the cluster down after the stories")?;
+            .context("delete the cluster after the e2e tests")?;
     }
     let report = report?;
-    eprint!("{}", report.figures.table());
+    eprint!("{}", report.measurements.table());
     if !report.failed.is_empty() {
         bail!(
-            "{} of {} stories failed:\n{}",
+            "{} of {} e2e tests failed:\n{}",
             report.failed.len(),
             report.failed.len() + report.passed,
             report.failed.join("\n")
@@ -263,11 +268,11 @@ async fn play(extent: Extent) -> Result<()> {
     Ok(())
 }
 
-fn given() -> Option<std::path::PathBuf> {
+fn external_kubeconfig() -> Option<std::path::PathBuf> {
     std::env::var_os("TASKSTORE_KUBECONFIG").map(Into::into)
 }
 
-/// Cargo's output goes straight to the reader, because cargo shows its own progress.
+/// Inherits stdout and stderr, because cargo shows its own progress.
 async fn cargo_run(arguments: &[&str]) -> Result<()> {
     succeeded(&mut cargo(arguments)).await
 }

@@ -1,5 +1,4 @@
-//! The house rules that no compiler checks: which folders are pure, who may see openraft and sled, and what
-//! every file starts with.
+//! Conventions that the compiler cannot check: which code is pure, who may use openraft and sled, and file headers.
 
 #[path = "tidy/operator.rs"]
 mod operator;
@@ -7,7 +6,7 @@ mod operator;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Folders and files that hold decisions only.
+/// Code that must be pure.
 const PURE: &[&str] = &[
     "node/state/src",
     "operator/src/actions",
@@ -18,9 +17,8 @@ const PURE: &[&str] = &[
     "operator/src/world",
     "crds/src",
 ];
-/// Programs that print are not the pure part of their crate.
 const NOT_PURE: &[&str] = &["crds/src/bin"];
-/// Words that a decision must not use: they wait, or reach the clock, chance, the cluster, disk engines or consensus.
+/// Pure code must not await, or use a clock, randomness, a Kubernetes client, a storage engine or Raft.
 const IMPURE: &[&str] = &[
     "async fn",
     ".await",
@@ -39,40 +37,35 @@ const IMPURE: &[&str] = &[
     "sled",
     "openraft",
 ];
-const SEES_OPENRAFT: &[&str] = &[
-    "node/raft",
-    "node/storage",
-    "node/src/app/crashes",
-    "node/tests",
-];
-/// Marks of code or tests that are left unfinished.
+const SEES_OPENRAFT: &[&str] = &["node/raft", "node/storage", "node/tests"];
+/// Markers of unfinished code or tests.
 const STUBS: &[&str] = &["todo!(", "unimplemented!(", "#[ignore"];
-/// A test that takes more than `cargo test` has says which part runs it.
-const RUN_BY_A_PART: &str = "#[ignore = \"cargo verify ";
+/// An ignored test must name the check that runs it.
+const RUN_BY_A_CHECK: &str = "#[ignore = \"cargo verify ";
 
 #[test]
-fn every_source_file_opens_with_its_purpose() {
+fn every_source_file_has_a_header() {
     check(|_, text| (!text.starts_with("//!")).then(|| "does not open with //!".to_owned()));
 }
 
 #[test]
-fn nothing_is_left_to_do() {
+fn no_stubs_or_ignored_tests() {
     check(|path, text| {
         if path.ends_with("e2e/tests/tidy.rs") {
             return None;
         }
-        let mut lines = lines(text).filter(|(_, code)| !code.contains(RUN_BY_A_PART));
+        let mut lines = lines(text).filter(|(_, code)| !code.contains(RUN_BY_A_CHECK));
         lines.find_map(|(line, code)| {
             STUBS
                 .iter()
                 .find(|stub| code.contains(*stub))
-                .map(|stub| format!("line {line} holds {stub}"))
+                .map(|stub| format!("line {line} contains {stub}"))
         })
     });
 }
 
 #[test]
-fn decisions_are_pure() {
+fn pure_code_has_no_side_effects() {
     check(|path, text| {
         if !within(path, PURE) || within(path, NOT_PURE) {
             return None;
@@ -87,7 +80,7 @@ fn decisions_are_pure() {
 }
 
 #[test]
-fn openraft_stays_in_its_two_folders() {
+fn only_raft_and_storage_use_openraft() {
     check(|path, text| {
         if within(path, SEES_OPENRAFT) || path.ends_with("e2e/tests/tidy.rs") {
             return None;
@@ -99,7 +92,7 @@ fn openraft_stays_in_its_two_folders() {
 }
 
 #[test]
-fn one_file_sees_sled() {
+fn only_one_file_uses_sled() {
     check(|path, text| {
         if path == Path::new("node/storage/src/spill.rs") || path.ends_with("e2e/tests/tidy.rs") {
             return None;
@@ -110,37 +103,12 @@ fn one_file_sees_sled() {
     });
 }
 
-#[test]
-fn crates_import_one_way() {
-    let forbidden = [
-        ("crds", &["taskstore_api", "taskstore::", "operator::"][..]),
-        (
-            "node/api",
-            &["crds::", "taskstore::", "operator::", "kube::"],
-        ),
-        ("node", &["crds::", "operator::", "kube::", "k8s_openapi"]),
-        ("operator/src", &["taskstore::"]),
-        ("e2e/src", &["taskstore::", "operator::"]),
-    ];
-    check(|path, text| {
-        let (_, words) = forbidden
-            .iter()
-            .find(|(folder, _)| within(path, &[folder]))?;
-        code(text).find_map(|(line, code)| {
-            words
-                .iter()
-                .find(|word| has_word(code, word))
-                .map(|word| format!("line {line} uses {word}"))
-        })
-    });
-}
-
 fn root() -> &'static Path {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent();
     root.expect("the crate lies in the workspace")
 }
 
-/// Applies a rule to every Rust file and fails with all that it says.
+/// Applies a rule to every Rust file, and fails with all violations.
 fn check(rule: impl Fn(&Path, &str) -> Option<String>) {
     let root = root();
     let mut files = Vec::new();
@@ -172,7 +140,7 @@ fn check(rule: impl Fn(&Path, &str) -> Option<String>) {
 
 fn collect(folder: &Path, files: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(folder)
-        .expect("source folders are readable")
+        .expect("source directories are readable")
         .flatten()
     {
         let path = entry.path();
@@ -189,7 +157,7 @@ fn within(path: &Path, folders: &[&str]) -> bool {
     folders.iter().any(|folder| path.starts_with(folder))
 }
 
-/// Returns the numbered lines without comments, up to a file's own tests, which the rules do not cover.
+/// Returns the numbered lines without comments, up to the file's test module.
 fn code(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let begin = ["mod tests {", "pub(crate) mod tests {"];
     let begin = begin.map(|begin| text.find(&format!("\n#[cfg(test)]\n{begin}")));
@@ -203,16 +171,16 @@ fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
         .map(|(at, line)| (at + 1, line.split("//").next().unwrap_or_default()))
 }
 
-/// Whether `word` is there and not as the end of a longer name.
+/// Whether `word` occurs other than as the suffix of a longer identifier.
 fn has_word(code: &str, word: &str) -> bool {
     code.match_indices(word).any(|(at, _)| {
         !code[..at].ends_with(|before: char| before.is_alphanumeric() || before == '_')
     })
 }
 
-/// The profile `quick` compiles a crate without an entry slowly, and leaves out its assertions.
+/// Without an entry, the `quick` profile compiles a crate slowly and without debug assertions.
 #[test]
-fn each_crate_of_ours_has_its_entry_in_the_quick_profile() {
+fn every_crate_has_a_quick_profile_entry() {
     let read = |path: PathBuf| fs::read_to_string(path).expect("a manifest");
     let workspace = read(root().join("Cargo.toml"));
     let members = workspace

@@ -1,5 +1,5 @@
-//! Regular expressions with which the API server checks schedules. They accept the same texts as `Schedule::parse`,
-//! except that they let in days that never come. The rules of the CRD name them `$fields`, `$backwards` and `$zones`.
+//! Regular expressions for the CEL rules on schedules. They accept what `Schedule::parse` accepts, plus dates that
+//! never occur. Rules refer to them as `$fields`, `$backwards` and `$zones`.
 
 use std::collections::BTreeMap;
 
@@ -10,9 +10,8 @@ const MONTHS: [&str; 12] = [
 ];
 const DAYS: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
 
-/// Returns the rule with its patterns in place of their names. No pattern contains a quote or a backslash, because CEL
-/// would interpret them.
-pub fn written_out(rule: &str) -> String {
+/// Expands the placeholders in a rule. No pattern contains a quote or a backslash, which CEL would interpret.
+pub fn expand_patterns(rule: &str) -> String {
     let mut rule = rule.to_owned();
     for name in ["$fields", "$backwards", "$zones"] {
         if rule.contains(name) {
@@ -27,7 +26,7 @@ pub fn written_out(rule: &str) -> String {
     rule
 }
 
-/// Returns the pattern of five cron fields, each within its range.
+/// Matches five cron fields, each within its range.
 pub fn fields() -> String {
     let day = "0*([1-9]|[12][0-9]|3[01])";
     let month = "0*([1-9]|1[0-2])";
@@ -44,13 +43,13 @@ pub fn fields() -> String {
     format!("^{space}*{}{space}*$", five.join(&format!("{space}+")))
 }
 
-/// Returns the pattern of one field: a list of values, ranges and steps. `more` adds forms that only this field allows.
+/// Matches one field: a list of values, ranges and steps. `more` adds forms specific to the field.
 fn field(value: &str, step: &str, more: &str) -> String {
     let item = format!("(([*]|{value}(-{value})?)(/{step})?{more})");
     format!("{item}(,{item})*")
 }
 
-/// Returns the pattern of a range that ends before it begins, like `22-6` or `FRI-MON`. Cron does not allow them.
+/// Matches a descending range, such as `22-6` or `FRI-MON`, which cron does not allow.
 pub fn backwards() -> String {
     let mut numbers = vec!["[1-9][0-9]-0*[0-9]".to_owned()];
     for tens in 2..=5 {
@@ -71,7 +70,7 @@ pub fn backwards() -> String {
     format!("(?i)(^|[,[:space:]])({ranges})([,/[:space:]]|$)")
 }
 
-/// Returns the pattern of all names in the operator's time zone database.
+/// Matches every name in the bundled time zone database.
 pub fn zones() -> String {
     let mut areas = BTreeMap::<String, Vec<String>>::new();
     let mut alone = Vec::new();
@@ -93,17 +92,17 @@ pub fn zones() -> String {
 mod tests {
     use regex::Regex;
 
-    use super::super::{Malformed, Schedule};
+    use super::super::{Schedule, ScheduleError};
     use super::*;
 
     /// Whether the API server accepts the schedule.
-    fn is_taken(schedule: &str) -> bool {
+    fn is_accepted(schedule: &str) -> bool {
         let matches = |pattern: String| Regex::new(&pattern).unwrap().is_match(schedule);
         matches(fields()) && !matches(backwards())
     }
 
     #[test]
-    fn the_api_server_takes_what_the_operator_can_read() {
+    fn patterns_agree_with_the_parser() {
         for (schedule, expected) in [
             ("0 3 * * *", true),
             ("*/5 0-6 1,15 JAN-jun mon", true),
@@ -131,7 +130,7 @@ mod tests {
             ("@daily", false),
             ("", false),
         ] {
-            assert_eq!(is_taken(schedule), expected, "{schedule:?}");
+            assert_eq!(is_accepted(schedule), expected, "{schedule:?}");
             let parsed = Schedule::parse(schedule, "UTC");
             assert_eq!(parsed.is_ok(), expected, "{schedule:?}");
         }
@@ -139,7 +138,7 @@ mod tests {
 
     /// Tries the numbers from 0 to 99 in each field: alone, with a leading zero, as a step and as the start of ranges.
     #[test]
-    fn no_number_is_taken_by_one_and_refused_by_the_other() {
+    fn patterns_agree_with_the_parser_on_all_numbers() {
         let (fields, backwards) = (
             Regex::new(&fields()).unwrap(),
             Regex::new(&backwards()).unwrap(),
@@ -148,10 +147,10 @@ mod tests {
             let mut five = ["*"; 5];
             five[place] = value;
             let schedule = five.join(" ");
-            let is_taken = fields.is_match(&schedule) && !backwards.is_match(&schedule);
-            // The patterns accept days that never come, so the comparison is with the parser alone.
+            let is_accepted = fields.is_match(&schedule) && !backwards.is_match(&schedule);
+            // The patterns accept dates that never occur, so compare with the parser alone.
             let line = cronexpr::parse_crontab(&format!("{schedule} UTC"));
-            assert_eq!(is_taken, line.is_ok(), "{schedule}");
+            assert_eq!(is_accepted, line.is_ok(), "{schedule}");
         };
         for place in 0..5 {
             for number in 0..100 {
@@ -170,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_zone_is_taken_when_the_database_has_it() {
+    fn zone_pattern_agrees_with_the_database() {
         let zones = Regex::new(&zones()).unwrap();
         for (zone, expected) in [
             ("UTC", true),
@@ -187,14 +186,14 @@ mod tests {
         ] {
             assert_eq!(zones.is_match(zone), expected, "{zone}");
             let parsed = Schedule::parse("0 3 * * *", zone);
-            let refused = (!expected).then_some(Malformed::Zone);
-            assert_eq!(parsed.err(), refused, "{zone}");
+            let rejected = (!expected).then_some(ScheduleError::Zone);
+            assert_eq!(parsed.err(), rejected, "{zone}");
         }
     }
 
     #[test]
-    fn cel_reads_the_patterns_as_they_are() {
-        let rule = written_out("'$fields' '$backwards' '$zones'");
+    fn patterns_need_no_cel_escaping() {
+        let rule = expand_patterns("'$fields' '$backwards' '$zones'");
         assert_eq!(rule.matches('\'').count(), 6);
         assert!(!rule.contains('\\'));
     }

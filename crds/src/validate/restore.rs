@@ -1,21 +1,20 @@
-//! The rules of a TaskStoreRestore, in the same two forms as those of a cluster. All of them apply to its spec.
+//! Validation of a TaskStoreRestore's spec, in CEL and in Rust like that of a cluster.
 
-use super::cases::Verdict::{Accepted, OutOfSchema, Refused};
+use super::cases::Verdict::{Accepted, OutOfSchema, Rejected};
 use super::cases::{Case, Verdict};
 use super::{Violation, backup};
 use crate::restore::TaskStoreRestoreSpec;
 use serde_json::{Value, json};
 
 pub struct Rule {
-    /// The field that the violation reports.
     pub field: &'static str,
-    /// CEL expression that is true when the object keeps the rule.
+    /// True if the spec is valid.
     pub cel: &'static str,
     pub message: &'static str,
-    keeps: fn(&TaskStoreRestoreSpec) -> bool,
+    is_valid: fn(&TaskStoreRestoreSpec) -> bool,
 }
 
-/// Unix time in seconds of the first day of the year 9999.
+/// 9999-01-01T00:00:00Z in Unix seconds.
 const YEAR_9999: i64 = 253_370_764_800;
 
 pub const RULES: &[Rule] = &[
@@ -23,13 +22,13 @@ pub const RULES: &[Rule] = &[
         field: "spec.source",
         cel: "has(self.source.backup) != has(self.source.bucket)",
         message: "source must have exactly one of backup and bucket",
-        keeps: |spec| spec.source.backup.is_some() != spec.source.bucket.is_some(),
+        is_valid: |spec| spec.source.backup.is_some() != spec.source.bucket.is_some(),
     },
     Rule {
         field: "spec.source.bucket.destination.url",
         cel: "!has(self.source.bucket) || self.source.bucket.destination.url.matches('^((s3|gs|azure)://(.|\\n)+|file:///backups(/[0-9A-Za-z_-][0-9A-Za-z._-]*)*)$')",
-        message: "source.bucket.destination.url must be s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///backups/folder",
-        keeps: |spec| {
+        message: "source.bucket.destination.url must be s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///backups/path",
+        is_valid: |spec| {
             let bucket = spec.source.bucket.as_ref();
             bucket.is_none_or(|bucket| backup::is_url(&bucket.destination.url))
         },
@@ -37,25 +36,24 @@ pub const RULES: &[Rule] = &[
     Rule {
         field: "spec.source.bucket.destination.volumeClaim",
         cel: "!has(self.source.bucket) || has(self.source.bucket.destination.volumeClaim) == self.source.bucket.destination.url.startsWith('file://')",
-        message: "source.bucket.destination.volumeClaim is required for file:// and for nothing else",
-        keeps: |spec| {
+        message: "source.bucket.destination.volumeClaim is required for file:// and not allowed otherwise",
+        is_valid: |spec| {
             let bucket = spec.source.bucket.as_ref();
-            bucket.is_none_or(|bucket| backup::has_its_volume(&bucket.destination))
+            bucket.is_none_or(|bucket| backup::has_valid_volume(&bucket.destination))
         },
     },
     Rule {
         field: "spec.upto",
         cel: "!has(self.upto) || !has(self.upto.index) || !has(self.upto.time)",
         message: "upto must have at most one of index and time",
-        keeps: |spec| spec.upto.index.is_none() || spec.upto.time.is_none(),
+        is_valid: |spec| spec.upto.index.is_none() || spec.upto.time.is_none(),
     },
-    // The operator cannot parse later times, and one unparsable object would hide all others: see the field's
-    // pattern.
+    // The operator cannot parse later times, and one such object would break listing for all.
     Rule {
         field: "spec.upto.time",
         cel: "!has(self.upto) || !has(self.upto.time) || self.upto.time < timestamp('9999-01-01T00:00:00Z')",
         message: "upto.time must be before the year 9999",
-        keeps: |spec| {
+        is_valid: |spec| {
             let time = spec.upto.time.as_ref();
             time.is_none_or(|time| time.0.as_second() < YEAR_9999)
         },
@@ -64,13 +62,13 @@ pub const RULES: &[Rule] = &[
         field: "spec.cluster",
         cel: "has(self.cluster.spec) != has(self.cluster.inPlace)",
         message: "cluster must have exactly one of spec (a new cluster) and inPlace (an existing cluster)",
-        keeps: |spec| spec.cluster.spec.is_some() != spec.cluster.in_place.is_some(),
+        is_valid: |spec| spec.cluster.spec.is_some() != spec.cluster.in_place.is_some(),
     },
 ];
 
-/// Returns every rule that the spec breaks. The object may be older than a rule.
+/// Checked on every reconcile, because the object may predate a rule.
 pub fn violations(spec: &TaskStoreRestoreSpec) -> Vec<Violation> {
-    let broken = RULES.iter().filter(|rule| !(rule.keeps)(spec));
+    let broken = RULES.iter().filter(|rule| !(rule.is_valid)(spec));
     let violation = |rule: &Rule| Violation {
         field: rule.field.into(),
         message: rule.message.into(),
@@ -80,15 +78,15 @@ pub fn violations(spec: &TaskStoreRestoreSpec) -> Vec<Violation> {
 
 /// Returns the cases that the API server and [`violations`] must agree on.
 pub fn cases() -> Vec<Case> {
-    let refused = |field, message| Refused { field, message };
-    let source = refused("spec.source", "exactly one of backup and bucket");
-    let cluster = refused("spec.cluster", "exactly one of spec");
+    let rejected = |field, message| Rejected { field, message };
+    let source = rejected("spec.source", "exactly one of backup and bucket");
+    let cluster = rejected("spec.cluster", "exactly one of spec");
     let from = json!({"backup": "b"});
     let bucket = json!({
         "destination": {"url": "s3://bucket"},
         "lineage": {"clusterId": "lost", "incarnation": 4},
     });
-    let folder = |url: &str| {
+    let dir = |url: &str| {
         let lineage = json!({"clusterId": "lost", "incarnation": 4});
         json!({"destination": {"url": url}, "lineage": lineage})
     };
@@ -98,13 +96,7 @@ pub fn cases() -> Vec<Case> {
     let both = json!({"name": "demo", "spec": {}, "inPlace": {"identity": identity}});
     vec![
         case("a new cluster", &from, json!({}), &new, Accepted),
-        case(
-            "a cluster that goes back",
-            &from,
-            json!({}),
-            &back,
-            Accepted,
-        ),
+        case("an in-place restore", &from, json!({}), &back, Accepted),
         case(
             "a bucket alone",
             &json!({"bucket": bucket}),
@@ -113,21 +105,18 @@ pub fn cases() -> Vec<Case> {
             Accepted,
         ),
         case(
-            "a folder outside of the volume",
-            &json!({"bucket": folder("file:///data")}),
+            "a directory outside of the volume",
+            &json!({"bucket": dir("file:///data")}),
             json!({}),
             &new,
-            refused(
-                "spec.source.bucket.destination.url",
-                "file:///backups/folder",
-            ),
+            rejected("spec.source.bucket.destination.url", "file:///backups/path"),
         ),
         case(
-            "a folder without a volume",
-            &json!({"bucket": folder("file:///backups")}),
+            "a directory without a volume",
+            &json!({"bucket": dir("file:///backups")}),
             json!({}),
             &new,
-            refused(
+            rejected(
                 "spec.source.bucket.destination.volumeClaim",
                 "is required for file://",
             ),
@@ -141,14 +130,14 @@ pub fn cases() -> Vec<Case> {
             source,
         ),
         case(
-            "two ends",
+            "both an index and a time",
             &from,
             json!({"index": 7, "time": "2026-01-31T12:00:00Z"}),
             &new,
-            refused("spec.upto", "at most one of index and time"),
+            rejected("spec.upto", "at most one of index and time"),
         ),
         case(
-            "a time of ten digits behind the second",
+            "a time with ten fractional digits",
             &from,
             json!({"time": "2026-01-31T12:00:00.1234567891Z"}),
             &new,
@@ -157,7 +146,7 @@ pub fn cases() -> Vec<Case> {
             },
         ),
         case(
-            "a time at a strange offset",
+            "a time with an invalid offset",
             &from,
             json!({"time": "2026-01-31T12:00:00+01:60"}),
             &new,
@@ -166,28 +155,28 @@ pub fn cases() -> Vec<Case> {
             },
         ),
         case(
-            "a time that means for ever",
+            "a time in the year 9999",
             &from,
             json!({"time": "9999-06-01T00:00:00Z"}),
             &new,
-            refused("spec.upto.time", "before the year 9999"),
+            rejected("spec.upto.time", "before the year 9999"),
         ),
         case(
-            "neither a new cluster nor an old one",
+            "neither a new cluster nor in place",
             &from,
             json!({}),
             &json!({"name": "demo"}),
             cluster,
         ),
         case(
-            "a new cluster that goes back",
+            "both a new cluster and in place",
             &from,
             json!({}),
             &both,
             cluster,
         ),
         case(
-            "going back without a confirmation",
+            "in place without an identity",
             &from,
             json!({}),
             &json!({"name": "demo", "inPlace": {}}),

@@ -46,7 +46,7 @@ pub async fn stanzas() -> Result<Vec<String>> {
     }
     ensure!(
         !stanzas.is_empty(),
-        "the package index of this machine stays empty"
+        "this machine's package index is still empty"
     );
     Ok(stanzas)
 }
@@ -55,7 +55,7 @@ pub async fn stanzas() -> Result<Vec<String>> {
 async fn available() -> Result<Vec<String>> {
     let text = output(&mut program("apt-cache", ["dumpavail"]))
         .await
-        .context("the demo works on the Debian package index of this machine")?;
+        .context("the demo needs this machine's Debian package index")?;
     Ok(text
         .split("\n\n")
         .filter(|stanza| stanza.contains("Package: "))
@@ -91,7 +91,7 @@ mod tests {
         libncurses6 (>= 6), libtinfo6 (>= 6)\nSize: 13008\nDescription: Correct you\n Size: 1\n";
 
     #[test]
-    fn a_stanza_is_read_by_its_fields_and_not_by_its_description() {
+    fn stanza_parsing_ignores_the_description() {
         let finding = read(STANZA);
         assert_eq!(
             (finding.package.as_str(), finding.installed_kib),
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn totals_notice_findings_that_changed_places() {
+    fn totals_detect_swapped_findings() {
         let (one, two) = (read("Package: a"), read("Package: b"));
         let mut right = Totals::default();
         right.add(1, &one);

@@ -1,4 +1,4 @@
-//! The demo's tasks, one for each package, and what the store holds of them in the end.
+//! The demo's tasks, one per package, and their stored results.
 
 use super::index::{self, Finding, Totals};
 use anyhow::{Context, Result, ensure};
@@ -52,12 +52,12 @@ impl Job for Packages {
         let mut taken = self.taken.lock().unwrap_or_else(PoisonError::into_inner);
         let mut bytes = 0;
         let left = self.stanzas[*taken..].iter().take(BATCH).enumerate();
-        let fits = left.take_while(|(place, stanza)| {
+        let fits = left.take_while(|(offset, stanza)| {
             bytes += stanza.len();
-            *place == 0 || bytes <= BATCH_BYTES
+            *offset == 0 || bytes <= BATCH_BYTES
         });
-        let task = |(place, stanza): (usize, &String)| v1::NewTask {
-            id: (*taken + place + 1).to_string(),
+        let task = |(offset, stanza): (usize, &String)| v1::NewTask {
+            id: (*taken + offset + 1).to_string(),
             kind: "package".to_owned(),
             payload: stanza.clone().into(),
             content_type: "text/plain".to_owned(),
@@ -71,12 +71,10 @@ impl Job for Packages {
     fn result(&self, task: &v1::Task) -> bytes::Bytes {
         let finding = index::read(&String::from_utf8_lossy(&task.payload));
         let json = serde_json::to_vec(&finding);
-        json.expect("a finding holds nothing that JSON cannot")
-            .into()
+        json.expect("a finding is serializable").into()
     }
 }
 
-/// The tasks and results that the store itself holds in the end.
 #[derive(Debug, Default)]
 pub struct Held {
     /// Tasks with a result.

@@ -1,10 +1,10 @@
-//! Which pod templates are accepted, and which are refused.
+//! Tests of pod template validation.
 
 use super::*;
 use serde_json::json;
 
-/// Returns the violations of a cluster whose template is a plain app, with `value` set at one place of its JSON.
-fn refusals(pointer: &str, value: Value) -> Vec<Violation> {
+/// Returns the violations of a minimal sidecar-mode cluster with `value` set at a JSON pointer.
+fn violations_with(pointer: &str, value: Value) -> Vec<Violation> {
     let mut cluster = json!({
         "apiVersion": "taskstore.dev/v1alpha1", "kind": "TaskStoreCluster",
         "metadata": {"name": "demo"},
@@ -24,49 +24,49 @@ fn refusals(pointer: &str, value: Value) -> Vec<Violation> {
 }
 
 #[test]
-fn what_would_harm_the_member_is_refused_by_its_path() {
+fn rejects_fields_that_would_break_the_member() {
     const POD: &str = "/spec/template/spec";
     #[rustfmt::skip]
     let table = [
-        ("hostNetwork", json!(true), "hostNetwork", "for itself"),
-        ("hostPID", json!(true), "hostPID", "whole node"),
+        ("hostNetwork", json!(true), "hostNetwork", "its own IP address"),
+        ("hostPID", json!(true), "hostPID", "every process on the node"),
         ("shareProcessNamespace", json!(true), "shareProcessNamespace", "keys"),
         ("nodeName", json!("n1"), "nodeName", "scheduler"),
-        ("activeDeadlineSeconds", json!(60), "activeDeadlineSeconds", "end the member"),
+        ("activeDeadlineSeconds", json!(60), "activeDeadlineSeconds", "terminate the member"),
         ("restartPolicy", json!("Never"), "restartPolicy", "must be Always"),
         ("dnsPolicy", json!("None"), "dnsPolicy", "must be ClusterFirst"),
-        ("hostname", json!("me"), "hostname", "find each other"),
-        ("subdomain", json!("us"), "subdomain", "find each other"),
-        ("setHostnameAsFQDN", json!(true), "setHostnameAsFQDN", "longer"),
+        ("hostname", json!("me"), "hostname", "DNS name"),
+        ("subdomain", json!("us"), "subdomain", "DNS name"),
+        ("setHostnameAsFQDN", json!(true), "setHostnameAsFQDN", "length limit"),
         ("serviceAccount", json!("me"), "serviceAccount", "serviceAccountName"),
         ("containers", json!([]), "containers", "at least one"),
         ("containers", json!("app"), "containers", "invalid type: string"),
-        ("containers/0/name", json!("taskstore"), "containers[0].name", "own container"),
-        ("initContainers/0/name", json!("taskstore"), "initContainers[0].name", "own container"),
+        ("containers/0/name", json!("taskstore"), "containers[0].name", "container name is reserved"),
+        ("initContainers/0/name", json!("taskstore"), "initContainers[0].name", "container name is reserved"),
         ("containers/0/ports", json!([{"containerPort": 80}, {"containerPort": 7403}]),
             "containers[0].ports[1].containerPort", "7400 to 7403"),
         ("initContainers/0/restartPolicy", json!("OnFailure"), "initContainers[0].restartPolicy", "must be Always"),
         ("containers/0/restartPolicy", json!("Never"), "containers[0].restartPolicy", "must be Always"),
         ("containers/0/volumeMounts", json!([{"name": "tls", "mountPath": "/keys"}]),
-            "containers[0].volumeMounts[0].name", "is the member's"),
+            "containers[0].volumeMounts[0].name", "only the member"),
         ("containers/0/volumeDevices", json!([{"name": "data", "devicePath": "/dev/x"}]),
-            "containers[0].volumeDevices[0].name", "is the member's"),
-        ("volumes/0/name", json!("data"), "volumes[0].name", "the member's own"),
-        ("volumes/0/name", json!("tls"), "volumes[0].name", "the member's own"),
-        ("volumes/0/name", json!("taskstore-ca"), "volumes[0].name", "the member's own"),
-        ("containers/0/imagee", json!("app:1"), "containers[0].imagee", "would be lost"),
+            "containers[0].volumeDevices[0].name", "only the member"),
+        ("volumes/0/name", json!("data"), "volumes[0].name", "volume name is reserved"),
+        ("volumes/0/name", json!("tls"), "volumes[0].name", "volume name is reserved"),
+        ("volumes/0/name", json!("taskstore-ca"), "volumes[0].name", "volume name is reserved"),
+        ("containers/0/imagee", json!("app:1"), "containers[0].imagee", "would be dropped"),
         ("containers/0/livenessProbe", json!({"httpGet": {"port": 80, "paht": "/"}}),
-            "containers[0].livenessProbe.httpGet.paht", "would be lost"),
+            "containers[0].livenessProbe.httpGet.paht", "would be dropped"),
         ("containers/0/restartPolicyRules", json!([{"action": "Restart"}]),
-            "containers[0].restartPolicyRules", "would be lost"),
+            "containers[0].restartPolicyRules", "would be dropped"),
         ("containers/0/env", json!([{"name": "A", "value": 1}]), "containers[0].env[0].value", "invalid type"),
     ];
-    for (pointer, value, field, words) in table {
-        let found = refusals(&format!("{POD}/{pointer}"), value);
+    for (pointer, value, field, text) in table {
+        let found = violations_with(&format!("{POD}/{pointer}"), value);
         assert_eq!(found.len(), 1, "{pointer}: {found:?}");
         assert_eq!(found[0].field, format!("spec.template.spec.{field}"));
         assert!(found[0].message.starts_with(found[0].field.as_ref()));
-        assert!(found[0].message.contains(words), "{}", found[0].message);
+        assert!(found[0].message.contains(text), "{}", found[0].message);
     }
     for (kind, key) in [
         ("labels", "taskstore.dev/voter"),
@@ -80,7 +80,7 @@ fn what_would_harm_the_member_is_refused_by_its_path() {
                 }
                 whose => (format!("/spec/{whose}"), json!({kind: {key: "x"}})),
             };
-            let found = refusals(&path, field);
+            let found = violations_with(&path, field);
             assert_eq!(found.len(), 1, "{found:?}");
             assert_eq!(found[0].field, format!("spec.{whose}.{kind}[{key}]"));
         }
@@ -88,7 +88,7 @@ fn what_would_harm_the_member_is_refused_by_its_path() {
 }
 
 #[test]
-fn what_there_can_be_only_one_of_is_set_in_one_place() {
+fn rejects_conflicts_with_spec_scheduling() {
     let template = json!({"spec": {
         "containers": [{"name": "app", "image": "app:1"}],
         "affinity": {}, "priorityClassName": "high", "nodeSelector": {"disk": "fast", "zone": "a"},
@@ -97,7 +97,7 @@ fn what_there_can_be_only_one_of_is_set_in_one_place() {
     let both = json!({
         "affinity": {}, "priorityClassName": "low", "nodeSelector": {"disk": "slow", "zone": "a"},
     });
-    let found = refusals("/spec", spec(both));
+    let found = violations_with("/spec", spec(both));
     let fields: Vec<&str> = found.iter().map(|found| found.field.as_ref()).collect();
     assert_eq!(
         fields,
@@ -107,11 +107,11 @@ fn what_there_can_be_only_one_of_is_set_in_one_place() {
             "spec.template.spec.nodeSelector[disk]"
         ]
     );
-    assert_eq!(refusals("/spec", spec(json!({}))), []);
+    assert_eq!(violations_with("/spec", spec(json!({}))), []);
 }
 
 #[test]
-fn what_an_app_needs_is_taken() {
+fn accepts_typical_app_settings() {
     let table = [
         ("metadata/labels", json!({"team": "blue"})),
         (
@@ -146,14 +146,14 @@ fn what_an_app_needs_is_taken() {
         ),
     ];
     for (pointer, value) in table {
-        let found = refusals(&format!("/spec/template/{pointer}"), value);
+        let found = violations_with(&format!("/spec/template/{pointer}"), value);
         assert_eq!(found, [], "{pointer}");
     }
 }
 
-/// Templates from before there were rules of access may have a volume of this name.
+/// Templates that predate `spec.access` may already use the name.
 #[test]
-fn a_volume_may_be_called_like_that_of_the_tokens_unless_there_are_rules_of_access() {
+fn tokens_volume_is_reserved_only_with_access() {
     let template = json!({"spec": {
         "containers": [{"name": "app", "image": "app:1"}],
         "volumes": [{"name": TOKENS_VOLUME, "emptyDir": {}}],
@@ -162,6 +162,6 @@ fn a_volume_may_be_called_like_that_of_the_tokens_unless_there_are_rules_of_acce
     cluster.spec.template = serde_json::from_value(template).unwrap();
     assert_eq!(violations(&cluster), []);
     cluster.spec.access = Some(Default::default());
-    let refused = violations(&cluster);
-    assert_eq!(refused[0].field, "spec.template.spec.volumes[0].name");
+    let rejected = violations(&cluster);
+    assert_eq!(rejected[0].field, "spec.template.spec.volumes[0].name");
 }

@@ -1,0 +1,224 @@
+//! The cluster's part of the machine's cgroup trees, where every process of a node is found and killed. Both
+//! cgroup versions work. On version 1 every mounted hierarchy gets the same directories.
+
+use super::layout::NAME;
+use anyhow::{Context, Result, bail};
+use rustix::process::{Pid, Signal, kill_process};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+const ROOT: &str = "/sys/fs/cgroup";
+const KILL_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Returns the cgroup path for the kubelet, which is the same in every hierarchy.
+pub fn path(name: &str) -> String {
+    format!("/{NAME}/{name}")
+}
+
+/// Creates a node's directory in every hierarchy. In the one that tracks processes, each daemon gets a directory of
+/// its own. Returns the node's directory there.
+pub fn create(name: &str, daemons: &[&str]) -> Result<PathBuf> {
+    for hierarchy in hierarchies()? {
+        let ours = hierarchy.join(NAME);
+        for dir in [&ours, &ours.join(name)] {
+            fs::create_dir_all(dir).with_context(|| format!("make cgroup {}", dir.display()))?;
+            inherit_cpuset(dir)?;
+        }
+        if hierarchy.join("cgroup.controllers").exists() && hierarchy == Path::new(ROOT) {
+            for dir in [&hierarchy, &ours, &ours.join(name)] {
+                delegate(dir)?;
+            }
+        }
+    }
+    let tracking = tracking()?.join(NAME).join(name);
+    for daemon in daemons {
+        fs::create_dir_all(tracking.join(daemon))?;
+    }
+    Ok(tracking)
+}
+
+/// Returns the processes below a node's directory, pods included. Without a name it returns those of the whole
+/// cluster.
+pub fn processes(name: Option<&str>) -> Result<Vec<i32>> {
+    let mut found = Vec::new();
+    for hierarchy in hierarchies()? {
+        let dir = name.map_or(hierarchy.join(NAME), |name| hierarchy.join(NAME).join(name));
+        found.extend(members(below(&dir)?));
+    }
+    found.sort_unstable();
+    found.dedup();
+    Ok(found)
+}
+
+/// Returns the processes of one pod. The kubelet names the pod's directory after its UID.
+pub fn pod_processes(uid: &str) -> Result<Vec<i32>> {
+    let pod = format!("pod{uid}");
+    let mut dirs = below(&tracking()?.join(NAME))?;
+    dirs.retain(|dir| dir.iter().any(|part| part == pod.as_str()));
+    Ok(members(dirs))
+}
+
+/// Returns the processes of one container. containerd names the directory after the container's id, below that of
+/// the pod.
+fn container_processes(uid: &str, id: &str) -> Result<Vec<i32>> {
+    let pod = format!("pod{uid}");
+    let mut dirs = below(&tracking()?.join(NAME))?;
+    dirs.retain(|dir| {
+        let is_part = |name: &str| dir.iter().any(|part| part == name);
+        is_part(&pod) && is_part(id)
+    });
+    Ok(members(dirs))
+}
+
+fn members(dirs: Vec<PathBuf>) -> Vec<i32> {
+    let read = |dir: PathBuf| fs::read_to_string(dir.join("cgroup.procs"));
+    let texts: Vec<String> = dirs.into_iter().flat_map(read).collect();
+    let lines = texts.iter().flat_map(|text| text.lines());
+    lines
+        .filter_map(|line| line.parse().ok())
+        .filter(|pid| *pid > 0)
+        .collect()
+}
+
+/// Kills every process below a node's directory and waits until they are gone.
+pub async fn kill(name: Option<&str>) -> Result<()> {
+    end(|| processes(name)).await
+}
+
+/// Kills every process of a pod, its sandbox included, and waits until they are gone.
+pub async fn kill_pod(uid: &str) -> Result<()> {
+    if pod_processes(uid)?.is_empty() {
+        bail!("pod {uid} has no process on this machine");
+    }
+    end(|| pod_processes(uid)).await
+}
+
+/// Kills every process of one container of a pod. The kubelet then starts a new container in its place.
+pub async fn kill_container(uid: &str, id: &str) -> Result<()> {
+    let list = || container_processes(uid, id);
+    if list()?.is_empty() {
+        bail!("container {id} of pod {uid} has no process on this machine");
+    }
+    end(list).await
+}
+
+async fn end(list: impl Fn() -> Result<Vec<i32>>) -> Result<()> {
+    let start = Instant::now();
+    loop {
+        let alive = list()?;
+        if alive.is_empty() {
+            return Ok(());
+        }
+        signal(&alive, Signal::KILL);
+        if start.elapsed() > KILL_TIMEOUT {
+            bail!("processes {alive:?} survived SIGKILL");
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+pub fn signal(processes: &[i32], signal: Signal) {
+    for pid in processes.iter().filter_map(|pid| Pid::from_raw(*pid)) {
+        // The process may have ended since it was found.
+        let _ = kill_process(pid, signal);
+    }
+}
+
+/// Removes a node's directories, which must hold no process. Without a name it removes those of the whole cluster.
+pub fn remove(name: Option<&str>) -> Result<()> {
+    for hierarchy in hierarchies()? {
+        let dir = name.map_or(hierarchy.join(NAME), |name| hierarchy.join(NAME).join(name));
+        for dir in below(&dir)?.into_iter().rev() {
+            match fs::remove_dir(&dir) {
+                Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                    return Err(error).with_context(|| format!("remove cgroup {}", dir.display()));
+                }
+                _ => {}
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns the directories of the cluster that exist.
+pub fn leftovers() -> Result<Vec<PathBuf>> {
+    Ok(hierarchies()?
+        .into_iter()
+        .map(|hierarchy| hierarchy.join(NAME))
+        .filter(|dir| dir.exists())
+        .collect())
+}
+
+/// Returns the mount points of all hierarchies: one with version 2, several with version 1.
+fn hierarchies() -> Result<Vec<PathBuf>> {
+    let mounts = fs::read_to_string("/proc/self/mounts")?;
+    let found: Vec<PathBuf> = mounts
+        .lines()
+        .map(|line| line.split(' ').collect::<Vec<_>>())
+        .filter(|fields| {
+            fields.len() > 2
+                && ["cgroup", "cgroup2"].contains(&fields[2])
+                && fields[1].starts_with(ROOT)
+        })
+        .map(|fields| PathBuf::from(fields[1]))
+        .collect();
+    if found.is_empty() {
+        bail!("no cgroup hierarchy is mounted under {ROOT}");
+    }
+    Ok(found)
+}
+
+/// Returns the hierarchy that tracks the processes of the nodes.
+fn tracking() -> Result<PathBuf> {
+    let all = hierarchies()?;
+    let pids = Path::new(ROOT).join("pids");
+    Ok(all
+        .iter()
+        .find(|path| **path == pids)
+        .unwrap_or(&all[0])
+        .clone())
+}
+
+/// Returns a directory and all directories below it, parents first.
+fn below(dir: &Path) -> Result<Vec<PathBuf>> {
+    let mut found = Vec::new();
+    let mut next = vec![dir.to_owned()];
+    while let Some(dir) = next.pop() {
+        let Ok(entries) = fs::read_dir(&dir) else {
+            continue;
+        };
+        for entry in entries.flatten() {
+            if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                next.push(entry.path());
+            }
+        }
+        found.push(dir);
+    }
+    found.sort();
+    Ok(found)
+}
+
+/// Copies the parent's cpuset to a new directory. Version 1 starts it empty, and no process may enter an empty
+/// one.
+fn inherit_cpuset(dir: &Path) -> Result<()> {
+    let parent = dir.parent().context("a cgroup has a parent")?;
+    for file in ["cpuset.cpus", "cpuset.mems"] {
+        let own = dir.join(file);
+        if dir.starts_with(Path::new(ROOT).join("cpuset"))
+            && fs::read_to_string(&own).is_ok_and(|text| text.trim().is_empty())
+        {
+            fs::write(&own, fs::read_to_string(parent.join(file))?)?;
+        }
+    }
+    Ok(())
+}
+
+/// Enables the controllers for child cgroups, which version 2 requires at every level.
+fn delegate(dir: &Path) -> Result<()> {
+    for controller in fs::read_to_string(dir.join("cgroup.controllers"))?.split_whitespace() {
+        // Some controllers cannot be delegated here (real-time threads), but the kubelet does not need them.
+        let _ = fs::write(dir.join("cgroup.subtree_control"), format!("+{controller}"));
+    }
+    Ok(())
+}

@@ -1,0 +1,131 @@
+# Tests for `promtool test rules`. Each test lists every alert that fires, so a false positive fails it too.
+rule_files: [alerts.yaml]
+evaluation_interval: 1m
+tests:
+  - name: unhealthy clusters alert, and healthy ones do not
+    interval: 1m
+    input_series:
+      - {series: taskstore_operator_leads, values: 1x60}
+      - {series: 'taskstore_operator_cluster_trouble{pod="op-1",namespace="shop",taskstore_dev_cluster="dead",condition="Quorate",status="False",reason="QuorumLost"}', values: 1x60}
+      - {series: 'taskstore_operator_cluster_trouble{pod="op-2",namespace="shop",taskstore_dev_cluster="dead",condition="Quorate",status="False",reason="QuorumLost"}', values: 1x60}
+      - {series: 'taskstore_operator_cluster_trouble{namespace="shop",taskstore_dev_cluster="dead",condition="Ready",status="False",reason="NoLeader"}', values: 1x60}
+      - {series: 'taskstore_operator_cluster_trouble{namespace="shop",taskstore_dev_cluster="thin",condition="Degraded",status="True",reason="MemberDown"}', values: 1x60}
+      - {series: 'taskstore_operator_cluster_trouble{namespace="shop",taskstore_dev_cluster="bare",condition="BackupReady",status="False",reason="DestinationRefused"}', values: 1x60}
+      - {series: 'taskstore_operator_cluster_trouble{namespace="shop",taskstore_dev_cluster="bare",condition="BackupVerified",status="False",reason="DrillFailed"}', values: 1x60}
+      - {series: 'taskstore_operator_cluster_trouble{namespace="shop",taskstore_dev_cluster="typo",condition="Progressing",status="False",reason="InvalidSpec"}', values: 1x60}
+      - {series: 'taskstore_operator_cluster_data_loss_window_seconds{namespace="shop",taskstore_dev_cluster="late",log_shipping="true"}', values: 0+60x60}
+      - {series: 'taskstore_operator_cluster_data_loss_window_seconds{namespace="shop",taskstore_dev_cluster="old",log_shipping="false"}', values: 200000x60}
+      - {series: 'taskstore_operator_cluster_data_loss_window_seconds{namespace="shop",taskstore_dev_cluster="fine",log_shipping="true"}', values: 4x60}
+      - {series: 'taskstore_operator_cluster_data_loss_window_seconds{namespace="shop",taskstore_dev_cluster="nightly",log_shipping="false"}', values: 80000x60}
+    promql_expr_test:
+      - expr: count by (alertname, taskstore_dev_cluster) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="TaskStoreQuorumLost", taskstore_dev_cluster="dead"}', value: 1}
+          - {labels: '{alertname="TaskStoreNotReady", taskstore_dev_cluster="dead"}', value: 1}
+          - {labels: '{alertname="TaskStoreDegraded", taskstore_dev_cluster="thin"}', value: 1}
+          - {labels: '{alertname="TaskStoreBackupNotReady", taskstore_dev_cluster="bare"}', value: 1}
+          - {labels: '{alertname="TaskStoreBackupNotVerified", taskstore_dev_cluster="bare"}', value: 1}
+          - {labels: '{alertname="TaskStoreSpecInvalid", taskstore_dev_cluster="typo"}', value: 1}
+          - {labels: '{alertname="TaskStoreLogNotShipped", taskstore_dev_cluster="late"}', value: 1}
+          - {labels: '{alertname="TaskStoreBackupOverdue", taskstore_dev_cluster="old"}', value: 1}
+    alert_rule_test:
+      - alertname: TaskStoreNotReady
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: shop, taskstore_dev_cluster: dead, reason: NoLeader}
+            exp_annotations:
+              summary: 'TaskStore cluster shop/dead is not ready: NoLeader.'
+              description: See the Ready condition of the TaskStoreCluster.
+              runbook_url: https://docs.example.com/taskstore/docs/operating.md#ask-with-kubectl
+
+  - name: a pause and a missing restore test alert late, a missing operator early
+    interval: 4m
+    input_series:
+      - {series: 'taskstore_operator_cluster_trouble{namespace="shop",taskstore_dev_cluster="held",condition="Paused",status="True",reason="PausedBySpec"}', values: 1x400}
+      - {series: 'taskstore_operator_cluster_trouble{namespace="shop",taskstore_dev_cluster="bare",condition="BackupVerified",status="Unknown",reason="NotDrilled"}', values: 1x400}
+    promql_expr_test:
+      - expr: count by (alertname, taskstore_dev_cluster) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="TaskStoreOperatorMissing"}', value: 1}
+      - expr: count by (alertname, taskstore_dev_cluster) (ALERTS{alertstate="firing"})
+        eval_time: 25h
+        exp_samples:
+          - {labels: '{alertname="TaskStoreOperatorMissing"}', value: 1}
+          - {labels: '{alertname="TaskStorePaused", taskstore_dev_cluster="held"}', value: 1}
+          - {labels: '{alertname="TaskStoreBackupNeverVerified", taskstore_dev_cluster="bare"}', value: 1}
+
+  - name: backlogs, failing tasks, full disks and lagging members alert
+    interval: 1m
+    input_series:
+      - {series: taskstore_operator_leads, values: 1x180}
+      # Failover after 90 minutes.
+      - {series: 'taskstore_queue_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="grows",state="available"}', values: 0+50x90 stale}
+      - {series: 'taskstore_queue_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-2",queue_namespace="default",queue="grows",state="available"}', values: _x90 4500+50x90}
+      - {series: 'taskstore_queue_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="small",state="available"}', values: 0+1x180}
+      - {series: 'taskstore_queue_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="full",state="available"}', values: 90000x180}
+      - {series: 'taskstore_queue_oldest_available_seconds{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="idle"}', values: 0+60x180}
+      - {series: 'taskstore_queue_oldest_available_seconds{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="busy"}', values: 30x180}
+      - {series: 'taskstore_queue_events_total{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="broken",event="failed"}', values: 0+10x180}
+      - {series: 'taskstore_queue_events_total{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="broken",event="completed"}', values: 0+1x180}
+      - {series: 'taskstore_queue_events_total{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="sound",event="failed"}', values: 0+10x180}
+      - {series: 'taskstore_queue_events_total{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="sound",event="completed"}', values: 0+100x180}
+      - {series: 'taskstore_disk_high_water{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1"}', values: 1x180}
+      - {series: 'taskstore_disk_high_water{namespace="shop",taskstore_dev_cluster="demo",pod="demo-2"}', values: 0x180}
+      - {series: 'taskstore_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",state="available"}', values: 2000000x180}
+      - {series: 'taskstore_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",state="completed"}', values: 1800000x180}
+      - {series: 'taskstore_payload_bytes{namespace="shop",taskstore_dev_cluster="other",pod="other-1"}', values: 1000000x180}
+      - {series: 'taskstore_records{namespace="shop",taskstore_dev_cluster="other",pod="other-1"}', values: 1000000x180}
+      - {series: 'taskstore_record_bytes{namespace="shop",taskstore_dev_cluster="other",pod="other-1"}', values: 200000000x180}
+      - {series: 'taskstore_records{namespace="shop",taskstore_dev_cluster="shared",pod="shared-1"}', values: 1000x180}
+      - {series: 'taskstore_record_bytes{namespace="shop",taskstore_dev_cluster="shared",pod="shared-1"}', values: 260000000x180}
+      - {series: 'taskstore_raft_last_log_index{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1"}', values: 0+1000x180}
+      - {series: 'taskstore_raft_applied_index{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1"}', values: 0+1000x180}
+      - {series: 'taskstore_raft_applied_index{namespace="shop",taskstore_dev_cluster="demo",pod="demo-2"}', values: 0+500x180}
+    promql_expr_test:
+      - expr: count by (alertname, taskstore_dev_cluster, queue, pod) (ALERTS{alertstate="firing"})
+        eval_time: 110m
+        exp_samples:
+          - {labels: '{alertname="TaskStoreBacklogGrows", taskstore_dev_cluster="demo", queue="grows"}', value: 1}
+          - {labels: '{alertname="TaskStoreTaskWaitsTooLong", taskstore_dev_cluster="demo", queue="idle"}', value: 1}
+          - {labels: '{alertname="TaskStoreTasksFail", taskstore_dev_cluster="demo", queue="broken"}', value: 1}
+          - {labels: '{alertname="TaskStoreDiskNearlyFull", taskstore_dev_cluster="demo", pod="demo-1"}', value: 1}
+          - {labels: '{alertname="TaskStoreNearlyFull", taskstore_dev_cluster="demo"}', value: 1}
+          - {labels: '{alertname="TaskStoreNearlyFull", taskstore_dev_cluster="shared"}', value: 1}
+          - {labels: '{alertname="TaskStoreMemberBehind", taskstore_dev_cluster="demo", pod="demo-2"}', value: 1}
+    alert_rule_test:
+      - alertname: TaskStoreTaskWaitsTooLong
+        eval_time: 100m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, taskstore_dev_cluster: demo, queue_namespace: default, queue: idle}
+            exp_annotations:
+              summary: TaskStore cluster shop/demo has a task in queue default/idle that has been unclaimed for 1h 40m 0s.
+              description: No worker is claiming from the queue, or higher-priority tasks are starving this one.
+              runbook_url: https://docs.example.com/taskstore/docs/monitoring.md#when-a-queue-does-not-empty
+
+  - name: a queue alerts at 80 % of its length or size limit
+    interval: 1m
+    input_series:
+      - {series: taskstore_operator_leads, values: 1x30}
+      # Exactly 80 %, but only as the sum of all states.
+      - {series: 'taskstore_queue_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="long",state="available"}', values: 50x30}
+      - {series: 'taskstore_queue_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="long",state="running"}', values: 30x30}
+      - {series: 'taskstore_queue_max_length{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="long"}', values: 100x30}
+      - {series: 'taskstore_queue_unfinished_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="long"}', values: 799x30}
+      - {series: 'taskstore_queue_max_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="long"}', values: 1000x30}
+      - {series: 'taskstore_queue_unfinished_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="large"}', values: 900x30}
+      - {series: 'taskstore_queue_max_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="large"}', values: 1000x30}
+      # 79 %, reported by both the old and the new leader.
+      - {series: 'taskstore_queue_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="below",state="available"}', values: 79x30}
+      - {series: 'taskstore_queue_max_length{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="below"}', values: 100x30}
+      - {series: 'taskstore_queue_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-2",queue_namespace="default",queue="below",state="available"}', values: 79x30}
+      - {series: 'taskstore_queue_max_length{namespace="shop",taskstore_dev_cluster="demo",pod="demo-2",queue_namespace="default",queue="below"}', values: 100x30}
+      - {series: 'taskstore_queue_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="unlimited",state="available"}', values: 900x30}
+      - {series: 'taskstore_queue_unfinished_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="default",queue="unlimited"}', values: 900000x30}
+    promql_expr_test:
+      - expr: count by (alertname, queue, setting) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="TaskStoreQueueNearLimit", queue="long", setting="max_length"}', value: 1}
+          - {labels: '{alertname="TaskStoreQueueNearLimit", queue="large", setting="max_bytes"}', value: 1}
