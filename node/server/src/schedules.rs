@@ -110,6 +110,7 @@ fn check_template(task: &v1::NewTask, arrival: Arrival) -> Checked<()> {
     for (field, is_empty) in [
         ("id", task.id.is_empty()),
         ("not_before_ms", task.not_before_ms == 0),
+        ("start_by_ms", task.start_by_ms == 0),
         ("parent", task.parent.is_empty()),
     ] {
         if !is_empty {

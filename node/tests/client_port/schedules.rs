@@ -68,6 +68,10 @@ async fn a_schedule_that_cannot_tick_is_refused_with_the_field_at_fault() {
             json!({"queue": "q", "every_ms": 5_000, "task": {"id": "a"}}),
         ),
         (
+            "start_by_ms",
+            json!({"queue": "q", "every_ms": 5_000, "task": {"start_by_ms": 1_700_000_000_000_u64}}),
+        ),
+        (
             "priority",
             json!({"queue": "q", "every_ms": 5_000, "task": {"priority": 10}}),
         ),
