@@ -13,12 +13,17 @@ use tonic_types::{ErrorDetails, StatusExt};
 
 use super::json::Shown;
 use super::protocol;
+use limits::KEY_BYTES_MAX;
 use service::request::{Error, UnavailableCause};
 use state::command::{Limit, Rejection, TaskState};
-use state::validate::Invalid;
+use state::validate::{Invalid, shortened};
 
 /// The `domain` of every `ErrorInfo`.
 pub const DOMAIN: &str = "taskstore.dev";
+
+/// Error texts may quote the request, so they are cut to these lengths.
+pub const DETAIL_BYTES_MAX: usize = 512;
+const FIELD_BYTES_MAX: usize = 128;
 
 /// Makes an enum of the table's rows.
 macro_rules! cases {
@@ -113,7 +118,7 @@ impl Problem {
     pub fn new(case: Case, detail: impl Into<String>) -> Problem {
         Problem {
             case,
-            detail: detail.into(),
+            detail: shortened(detail.into(), DETAIL_BYTES_MAX),
             facts: Vec::new(),
             retry_after_ms: None,
             record: None,
@@ -131,13 +136,17 @@ impl Problem {
     }
 
     fn of_field(case: Case, field: String, bound: String) -> Problem {
+        let field = shortened(field, FIELD_BYTES_MAX);
+        let bound = shortened(bound, DETAIL_BYTES_MAX - FIELD_BYTES_MAX - 1);
         Problem::new(case, format!("{field} {bound}"))
             .fact("field", field)
             .fact("bound", bound)
     }
 
     pub fn fact(mut self, name: &'static str, value: impl ToString) -> Problem {
-        self.facts.push((name, value.to_string()));
+        // The longest value that a client needs in full is a record key.
+        let value = shortened(value.to_string(), KEY_BYTES_MAX);
+        self.facts.push((name, value));
         self
     }
 

@@ -48,15 +48,13 @@ fn look(
     found: &mut Vec<Sent>,
 ) -> Result<(), Problem> {
     if message.name == v1::NewTask::NAME {
-        for (number, _) in carried::typed_fields(encoded) {
-            if !message.fields.iter().any(|known| known.number == number) {
-                let why = format!("has the field number {number}, which needs a newer store");
-                return Err(Problem::field("task", why));
-            }
-        }
+        reject_unknown("task", message, carried::typed_fields(encoded))?;
         found.resize_with(found.len().max(place + 1), Sent::default);
         found[place].add(encoded);
         return Ok(());
+    }
+    if message.name == v1::QueueRules::NAME {
+        return reject_unknown("rules", message, fields(encoded));
     }
     for (outer, inner) in messages_in(message) {
         let items = fields(encoded).filter(|(number, _)| *number == outer.number);
@@ -64,6 +62,20 @@ fn look(
             // A field that is no list may come in several parts, which protobuf joins.
             let place = if outer.is_list { index } else { place };
             look(inner, &encoded.slice_ref(content(item)), place, found)?;
+        }
+    }
+    Ok(())
+}
+
+fn reject_unknown<'a>(
+    name: &str,
+    message: &Message,
+    sent: impl Iterator<Item = (u32, &'a [u8])>,
+) -> Result<(), Problem> {
+    for (number, _) in sent {
+        if !message.fields.iter().any(|known| known.number == number) {
+            let bound = format!("has unknown field number {number}, which requires a newer store");
+            return Err(Problem::field(name, bound));
         }
     }
     Ok(())

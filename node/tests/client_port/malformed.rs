@@ -1,9 +1,10 @@
 //! Tests that malformed requests are refused with the field or limit at fault and never reach the service.
 
 use axum::body::Body;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use http::Method;
 use limits::*;
+use prost::Message as _;
 use serde_json::json;
 use taskstore_api::v1;
 use tonic::Code;
@@ -11,6 +12,7 @@ use tonic_types::StatusExt;
 use tower::ServiceExt;
 
 use crate::port::*;
+use crate::stream::Caller;
 
 #[tokio::test]
 async fn malformed_json_is_refused_with_its_place_and_does_not_pass_the_door() {
@@ -392,4 +394,69 @@ async fn an_idempotency_key_is_refused_by_every_operation_in_both_protocols() {
         );
     }
     assert_eq!(port.seen(), None);
+}
+
+#[tokio::test]
+async fn errors_do_not_echo_long_input() {
+    let port = Port::agreeable();
+    let (long, medium) = ("x".repeat(1 << 20), "x".repeat(30_000));
+    let post = |body: serde_json::Value| http::Request::post(TASKS).body(body.to_string().into());
+    let get = |path: String| http::Request::get(path).body(Body::empty());
+    let from_browser = http::Request::get(TASKS)
+        .header("accept-language", "en")
+        .header("host", format!("{medium}.example"));
+    for (request, kept) in [
+        (post(json!({&long: 1})), "expected one of id"),
+        (post(json!({"priority": long})), "expected a whole number"),
+        (get(format!("/{medium}")), "PATH_NOT_FOUND"),
+        (get(format!("{TASKS}?{medium}=1")), "is not a parameter"),
+        (get(format!("{TASKS}?view={medium}")), "expected one of"),
+        (from_browser.body(Body::empty()), "OTHER_SITE"),
+    ] {
+        let text = port.send(request.unwrap()).await.2.to_string();
+        assert!(text.len() < 2_000, "{kept}: {} bytes", text.len());
+        assert!(text.contains("xxx") && text.contains(kept), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn an_unknown_queue_setting_is_rejected_in_every_protocol() {
+    const METHOD: &str = "/taskstore.v1.Queues/Set";
+    let port = Port::agreeable();
+    let body = json!({"future_setting": 1}).to_string();
+    let path = "/v1/namespaces/n/queues/q";
+    assert_eq!(port.http(Method::PUT, path, body).await.0, 400);
+
+    let mut stream = Caller::of(port.router()).await;
+    // Field 5 is `running_max`. Unlike a task, the settings have no pass-through fields from 100 on.
+    for (number, is_known) in [(5, true), (99, false), (999, false)] {
+        let mut settings = Vec::new();
+        prost::encoding::uint64::encode(number, &1, &mut settings);
+        let mut message = v1::SetQueueRequest {
+            namespace: "n".into(),
+            queue: "q".into(),
+            rules: None,
+        }
+        .encode_to_vec();
+        prost::encoding::bytes::encode(3, &settings, &mut message);
+
+        let mut framed = BytesMut::new();
+        taskstore_api::frames::put_bytes(&message, &mut framed);
+        let request = http::Request::post(METHOD).header("content-type", "application/grpc");
+        let request = request.body(Body::from(framed.freeze())).unwrap();
+        let response = port.router().oneshot(request).await.unwrap();
+        let code = tonic::Status::from_header_map(response.headers()).map(|status| status.code());
+        assert_eq!(code, (!is_known).then_some(Code::InvalidArgument));
+        assert_eq!(port.seen().is_some(), is_known, "field {number}");
+
+        let call = v1::CallRequest {
+            method: METHOD.into(),
+            request: message.into(),
+            ..Default::default()
+        };
+        stream.calls.send(call).await.unwrap();
+        let reason = stream.answer().await.1.err();
+        assert_eq!(reason.as_deref(), (!is_known).then_some("INVALID_FIELD"));
+        assert_eq!(port.seen().is_some(), is_known, "field {number}");
+    }
 }

@@ -7,7 +7,8 @@ use serde_json::json;
 use taskstore_api::v1::ItemError;
 
 use super::respond;
-use crate::error::{Case, Problem};
+use crate::error::{Case, DETAIL_BYTES_MAX, Problem};
+use state::validate::shortened;
 
 macro_rules! kinds {
     ($($kind:ident: $name:literal, $code:literal, $status:literal;)+) => {
@@ -69,7 +70,7 @@ impl Fault {
     pub fn new(kind: Kind, message: impl Into<String>) -> Fault {
         Fault {
             kind,
-            message: message.into(),
+            message: shortened(message.into(), DETAIL_BYTES_MAX),
         }
     }
 
