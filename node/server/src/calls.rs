@@ -9,6 +9,7 @@ use bytes::Bytes;
 use http::request::Parts;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::callers::signature::Signature;
 use super::callers::{Callers, Shown};
 use super::convert::Arrival;
 use super::error::{Case, Problem};
@@ -98,25 +99,46 @@ impl Calls {
         }
     }
 
-    /// Returns the calls of whoever has signed a request. A store without rules takes any signature, and so does one that
-    /// knows the certificate of the connection.
-    pub fn signed(&self, head: &Parts, body: &[u8]) -> Answered<Cow<'_, Calls>> {
-        match &self.shown {
-            Some(Shown {
-                token: None,
-                certificate: None,
-            }) => {
-                let shown = Shown {
-                    token: Some(self.callers.signer(head, body)?),
-                    certificate: None,
-                };
-                Ok(Cow::Owned(Calls {
-                    shown: Some(shown),
-                    ..self.clone()
-                }))
+    /// Rejects missing or invalid credentials. Call this before validating a request, so that an unauthenticated client
+    /// gets 401 whatever it sends.
+    pub fn authenticate(&self, operation: Option<&'static Operation>) -> Answered<()> {
+        let began = Instant::now();
+        self.caller().map(drop).inspect_err(|problem| {
+            if let Some(operation) = operation {
+                let reason = problem.case.reason();
+                self.metrics
+                    .answered(&operation.name, reason, began.elapsed());
             }
-            _ => Ok(Cow::Borrowed(self)),
-        }
+        })
+    }
+
+    /// Like `authenticate`, but a request without a token or certificate must have an AWS signature. Returns the
+    /// dispatcher for the signer.
+    pub fn signed(&self, head: &Parts, body: &Answered<Bytes>) -> Answered<Cow<'_, Calls>> {
+        let Some(Shown {
+            token: None,
+            certificate: None,
+        }) = &self.shown
+        else {
+            return self.authenticate(None).map(|()| Cow::Borrowed(self));
+        };
+        let signature = Signature::of(&head.headers)?;
+        let body = body.as_ref().map_err(Problem::clone)?;
+        let token = Some(self.callers.signer(&signature, head, body)?);
+        Ok(self.of(|| Shown {
+            token,
+            certificate: None,
+        }))
+    }
+
+    /// Returns the access rules and the authenticated caller, or `None` if authorization is disabled.
+    fn caller(&self) -> Answered<Option<(Arc<AccessRow>, Caller)>> {
+        let Some(row) = self.door.rules().and_then(|rules| rules.borrow().clone()) else {
+            return Ok(None);
+        };
+        let shown = self.shown.as_ref().ok_or_else(rules_are_new)?;
+        let caller = self.callers.identify(&row, shown)?;
+        Ok(Some((row, caller)))
     }
 
     pub fn store_id(&self) -> &str {

@@ -136,6 +136,7 @@ impl Front {
         let asked = Some(call.timeout_ms).filter(|asked| *asked > 0);
         let patience = Patience::new(asked.map(Duration::from_millis));
         let calls = self.calls.of(|| shown(token, connection));
+        calls.authenticate(Some(operation))?;
         let answer = calls.serve(operation, call.request, patience);
         let answer = timeout(GIVE_UP, answer)
             .await

@@ -74,11 +74,13 @@ pub async fn answer(
 ) -> Result<Response<Bytes>, Problem> {
     let operation = known(operation)?;
     let (head, body) = request.into_parts();
+    let patience = asked_timeout(&head.headers).map(Patience::new);
+    let body = read_body("message", frames::HEAD_BYTES + REQUEST_BYTES_MAX, body).await;
+    calls.authenticate(Some(operation))?;
     refuse_idempotency_key(&head.headers)?;
     refuse_compression(&head.headers)?;
-    let patience = Patience::new(asked_timeout(&head.headers)?);
-    let asked = read_body("message", frames::HEAD_BYTES + REQUEST_BYTES_MAX, body).await?;
-    let answer = calls.serve(operation, message(asked)?, patience).await?;
+    let patience = patience?;
+    let answer = calls.serve(operation, message(body?)?, patience).await?;
     let mut framed = BytesMut::new();
     frames::put_bytes(&answer, &mut framed);
     let mut response = Response::new(framed.freeze());

@@ -42,6 +42,13 @@ pub async fn answer(
         let text = openapi::TEXT.as_str().into();
         return Ok(respond(StatusCode::OK, "application/json", text));
     }
+    let found = match found {
+        Err(problem) if problem.case != Case::InvalidField => return Err(problem),
+        found => found,
+    };
+    // A client that is still sending may see a connection reset instead of the 401, so read the body first.
+    let body = read_body("body", REQUEST_BYTES_MAX, body).await;
+    calls.authenticate(found.as_ref().ok().map(|found| found.operation))?;
     let Found {
         operation,
         route,
@@ -49,7 +56,7 @@ pub async fn answer(
     } = found?;
     headers::refuse_unused(operation.request, &head.headers)?;
     let query = query(head.uri.query().unwrap_or_default())?;
-    let body = read_body("body", REQUEST_BYTES_MAX, body).await?;
+    let body = body?;
     let mut asked = match route.content(operation) {
         Content::Query => json::read_parameters(operation.request, &named, &query)?,
         Content::Raw(field) => json::read_raw(operation.request, field, &named, &query, &body)?,

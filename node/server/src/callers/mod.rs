@@ -156,8 +156,12 @@ impl Callers {
     }
 
     /// Returns the token with which a request is signed, as Amazon's services want it.
-    pub fn signer(&self, head: &Parts, body: &[u8]) -> Result<Token, Problem> {
-        let signature = signature::Signature::of(&head.headers)?;
+    pub fn signer(
+        &self,
+        signature: &signature::Signature,
+        head: &Parts,
+        body: &[u8],
+    ) -> Result<Token, Problem> {
         let of_secret = self.of_secret();
         let named = of_secret.iter().find(|(_, name)| name == signature.name);
         let token = named.map(|(token, _)| token.clone());

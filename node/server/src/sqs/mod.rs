@@ -56,8 +56,9 @@ pub async fn answer(
     request: http::Request<Body>,
 ) -> Result<Response, Problem> {
     let (head, body) = request.into_parts();
-    let body = read_body("body", REQUEST_BYTES_MAX, body).await?;
+    let body = read_body("body", REQUEST_BYTES_MAX, body).await;
     let calls = calls.signed(&head, &body)?;
+    let body = body?;
     let ask = Ask::new(&calls, is_https, &head);
     let action = action(&head.headers).unwrap_or_default();
     Ok(match Box::pin(act(&ask, action, &body)).await {
