@@ -131,6 +131,15 @@ impl Calls {
         }))
     }
 
+    /// Checks a permission that the requests to the service do not imply.
+    pub fn authorize(&self, right: Right, scope: Scope) -> Answered<()> {
+        if let Some((row, caller)) = self.caller()? {
+            let checked = row.access.check(&caller, right, scope);
+            checked.map_err(Rejection::NotAllowed)?;
+        }
+        Ok(())
+    }
+
     /// Returns the access rules and the authenticated caller, or `None` if authorization is disabled.
     fn caller(&self) -> Answered<Option<(Arc<AccessRow>, Caller)>> {
         let Some(row) = self.door.rules().and_then(|rules| rules.borrow().clone()) else {

@@ -34,6 +34,13 @@ macro_rules! cases {
         }
 
         impl Case {
+            fn parse(reason: &str) -> Option<Case> {
+                match reason {
+                    $($reason => Some(Case::$case),)+
+                    _ => None,
+                }
+            }
+
             fn row(self) -> (Code, u16, &'static str, &'static str) {
                 match self {
                     $(Case::$case => (Code::$code, $status, $reason, $title),)+
@@ -185,6 +192,13 @@ const IN_HEADERS: [(&str, HeaderName); 2] = [("allow", ALLOW), (ACCEPTED, ACCEPT
 const DISK_RETRY_MS: u64 = 5_000;
 /// The same for a request that was refused because of a bound.
 const FULL_RETRY_MS: u64 = 1_000;
+
+impl From<v1::ItemError> for Problem {
+    fn from(error: v1::ItemError) -> Problem {
+        let case = Case::parse(&error.reason).unwrap_or(Case::Internal);
+        Problem::new(case, error.message)
+    }
+}
 
 impl From<Invalid> for Problem {
     fn from(invalid: Invalid) -> Problem {

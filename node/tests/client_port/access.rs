@@ -221,3 +221,67 @@ async fn the_files_of_the_page_are_free() {
         assert_eq!(answer.status(), 200, "{path}");
     }
 }
+
+#[tokio::test]
+async fn authentication_comes_before_validation_in_every_protocol() {
+    const CREATE: &str = "/taskstore.v1.Tasks/Create";
+    let (port, _rules) = port();
+    let too_large = || Body::from(vec![b' '; limits::REQUEST_BYTES_MAX + 1]);
+    let (unknown, valid) = (token("Nobody"), token("Create"));
+    for bearer in [None, Some(&*unknown), Some(&*valid)] {
+        let is_valid = bearer == Some(&*valid);
+        let post = |path: &str| match bearer {
+            Some(bearer) => {
+                http::Request::post(path).header(AUTHORIZATION, format!("Bearer {bearer}"))
+            }
+            None => http::Request::post(path),
+        };
+        for (request, body, invalid) in [
+            (post(TASKS), "{".into(), 400),
+            (post(TASKS), r#"{"priority": 10}"#.into(), 400),
+            (post(TASKS), too_large(), 413),
+            (post(TASKS).header("idempotency-key", "k"), "{}".into(), 501),
+            (post(&format!("{TASKS}?a=1")), "{}".into(), 400),
+            (post("/v1/namespaces//queues/q/tasks"), "{}".into(), 400),
+        ] {
+            let (status, _, problem) = port.send(request.body(body).unwrap()).await;
+            assert_eq!(status, if is_valid { invalid } else { 401 }, "{problem}");
+        }
+
+        let grpc = || post(CREATE).header("content-type", "application/grpc");
+        for request in [grpc(), grpc().header("grpc-timeout", "soon")] {
+            let request = request.body(Body::from("\0")).unwrap();
+            let response = port.router().oneshot(request).await.unwrap();
+            let status = tonic::Status::from_header_map(response.headers()).unwrap();
+            let expected = match is_valid {
+                true => Code::InvalidArgument,
+                false => Code::Unauthenticated,
+            };
+            assert_eq!(status.code(), expected, "{status}");
+        }
+
+        let mut stream = Caller::of(port.router()).await;
+        let call = CallRequest {
+            token: bearer.unwrap_or_default().into(),
+            method: CREATE.into(),
+            request: "\x0a\x09n".into(),
+            ..CallRequest::default()
+        };
+        stream.calls.send(call).await.unwrap();
+        let reason = stream.answer().await.1.unwrap_err();
+        assert_eq!(reason.starts_with("TOKEN_"), !is_valid, "{reason}");
+
+        for (action, body) in [
+            ("SendMessage", "{".into()),
+            ("SendMessage", too_large()),
+            ("Explode", "{}".into()),
+        ] {
+            let (status, _, error) = port.send(crate::sqs::request(action, bearer, body)).await;
+            assert_eq!(status, if is_valid { 400 } else { 403 }, "{error}");
+        }
+    }
+    assert_eq!(port.seen(), None);
+    let metrics = port.metrics.text();
+    let counted = r#"requests_total{operation="create",code="TOKEN_MISSING"}"#;
+    assert!(metrics.contains(counted), "{metrics}");
+}

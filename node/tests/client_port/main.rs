@@ -11,5 +11,6 @@ mod port;
 mod refused;
 mod rights;
 mod schedules;
+mod sqs;
 mod stream;
 mod unread;

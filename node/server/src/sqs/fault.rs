@@ -4,7 +4,6 @@ use axum::response::Response;
 use http::{HeaderValue, StatusCode};
 use serde::Serialize;
 use serde_json::json;
-use taskstore_api::v1::ItemError;
 
 use super::respond;
 use crate::error::{Case, DETAIL_BYTES_MAX, Problem};
@@ -81,15 +80,6 @@ impl Fault {
     pub fn missing(parameter: &str) -> Fault {
         let message = format!("The request must contain the parameter {parameter}.");
         Fault::new(Kind::MissingParameter, message)
-    }
-
-    /// Returns the error of one item in a batch of the store.
-    pub fn of_item(error: ItemError) -> Fault {
-        let kind = match error.reason.as_str() {
-            "QUEUE_FULL" | "QUOTA" => Kind::RequestThrottled,
-            _ => Kind::InvalidParameterValue,
-        };
-        Fault::new(kind, error.message)
     }
 
     fn is_of_sender(&self) -> bool {

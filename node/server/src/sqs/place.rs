@@ -7,8 +7,10 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderName};
 
 use crate::calls::{Calls, Patience};
+use crate::convert;
 use crate::operations::{Answered, Call};
 use limits::CLAIM_CLAIM_ID_BYTES_MAX;
+use state::access::{Right, Scope};
 
 const NAMESPACE: &str = "default";
 /// The account that stands for `NAMESPACE` in answers. Programs want twelve digits.
@@ -58,6 +60,11 @@ impl<'a> Ask<'a> {
             invocation: id(text(&head.headers, INVOCATION)),
             worker: id(program.unwrap_or_default()),
         }
+    }
+
+    pub fn authorize(&self, right: Right, place: &Place) -> Answered<()> {
+        let (namespace, queue) = convert::place(&place.namespace, &place.queue)?;
+        self.calls.authorize(right, Scope::Queue(namespace, queue))
     }
 
     pub async fn call<Q: Call>(&self, request: Q) -> Answered<Q::Answer> {

@@ -120,7 +120,17 @@ pub async fn receive(ask: &Ask<'_>, request: Receive) -> Result<Received, Fault>
         let (dead, alive): (Vec<_>, Vec<_>) = claimed.into_iter().partition(is_dead);
         let none_is_dead = dead.is_empty();
         if let Some(redrive) = &redrive {
-            dead_letters::bury(ask, &queue, &redrive.target, dead).await?;
+            let moved = dead_letters::bury(ask, &queue, &redrive.target, dead).await;
+            // The claim has raised the receive count of the other messages, so they must be delivered. The move is
+            // retried after the visibility timeout.
+            match moved {
+                Err(fault) if alive.is_empty() => return Err(fault),
+                Err(fault) => tracing::warn!(
+                    error = fault.message,
+                    "failed to move a message to the dead-letter queue"
+                ),
+                Ok(()) => {}
+            }
         }
         if none_is_dead || !alive.is_empty() {
             break alive;
@@ -135,7 +145,13 @@ pub async fn receive(ask: &Ask<'_>, request: Receive) -> Result<Received, Fault>
         let handles = tasks
             .iter()
             .map(|(token, task)| Handle::new(*token, &task.id));
-        show_again(ask, &queue, handles.collect()).await?;
+        if let Err(fault) = show_again(ask, &queue, handles.collect()).await {
+            // Their short lease expires soon.
+            tracing::debug!(
+                error = fault.message,
+                "failed to make messages visible again"
+            );
+        }
     }
     let messages = tasks
         .iter()

@@ -13,6 +13,7 @@ use super::message::{self, Attributes, Message, digest, digest_of};
 use super::place::Ask;
 use super::queue::{Queue, find};
 use crate::callers::signature::hex;
+use crate::error::{Case, Problem};
 use limits::PAYLOAD_BYTES_MAX;
 use service::clock::now_ms;
 
@@ -111,19 +112,19 @@ async fn send(
     .into_iter();
     let sent = results.into_iter().map(|ready| {
         let sent = ready?.sent;
-        match created.next().and_then(|created| created.result) {
-            Some(v1::create_result::Result::Error(error)) if !is_there(&error) => {
-                Err(Fault::of_item(error))
-            }
-            _ => Ok(sent),
+        let Some(v1::create_result::Result::Error(error)) =
+            created.next().and_then(|item| item.result)
+        else {
+            return Ok(sent);
+        };
+        let problem = Problem::from(error);
+        match problem.case {
+            // An earlier attempt of the same call created the task, perhaps with other timestamps.
+            Case::Duplicate | Case::TaskDiscarded | Case::TaskCancelled => Ok(sent),
+            _ => Err(problem.into()),
         }
     });
     Ok(sent.collect())
-}
-
-/// Returns whether an earlier attempt of the same call has created the task. Its time may differ.
-fn is_there(error: &v1::ItemError) -> bool {
-    ["DUPLICATE", "TASK_DISCARDED", "TASK_CANCELLED"].contains(&&*error.reason)
 }
 
 fn id(invocation: &str, index: usize) -> Uuid {
@@ -250,14 +251,16 @@ fn ready(queue: &Queue, new: New, id: Uuid) -> Result<Ready, Fault> {
 async fn send_once(ask: &Ask<'_>, queue: &Queue, ready: Ready) -> Result<Sent, Fault> {
     use v1::{condition::Condition as Is, effect::Effect as Do};
     let Ready { task, mut sent, .. } = ready;
-    let scope = match queue.set(SCOPE) {
-        Some("messageGroup") => format!("{}/", task.group),
+    let scope = match (queue.set(SCOPE), &task.group) {
+        // Without the length, group `a/b` with id `c` would share a key with group `a` and id `b/c`.
+        (Some("messageGroup"), group) if group.contains('/') => format!(":{}/{group}", group.len()),
+        (Some("messageGroup"), group) => format!("/{group}"),
         _ => String::new(),
     };
     let deduplication = ready.deduplication.unwrap_or_default();
     // A queue that was deleted and made again knows none of the earlier ids.
     let (name, created_ms) = (&queue.place.queue, queue.settings.created_ms);
-    let key = format!("{SENT}{name}/{created_ms}/{scope}{deduplication}");
+    let key = format!("{SENT}{name}/{created_ms}{scope}/{deduplication}");
     let is_new = Is::Record(v1::RecordIs {
         key: key.clone(),
         revision: 0,

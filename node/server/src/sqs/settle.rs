@@ -12,6 +12,8 @@ use super::place::Ask;
 use super::queue::{Queue, find};
 use super::queues::Nothing;
 use super::receive::bounded;
+use crate::error::{Case, Problem};
+use state::access::Right;
 
 /// Names a lease on a task.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,19 +66,19 @@ pub struct Hidden {
 }
 
 pub async fn delete(ask: &Ask<'_>, request: One<Received>) -> Result<Nothing, Fault> {
-    let queue = find(ask, &request.queue_url).await?;
+    let queue = find_for_worker(ask, &request.queue_url).await?;
     check(&request.what.receipt_handle)?;
     only(delete_all(ask, &queue, vec![request.what]).await?)
 }
 
 pub async fn delete_batch(ask: &Ask<'_>, request: Batch<Received>) -> Result<Results<Done>, Fault> {
-    let queue = find(ask, &request.queue_url).await?;
+    let queue = find_for_worker(ask, &request.queue_url).await?;
     let (ids, received) = request.checked("DeleteMessageBatchRequestEntry")?;
     Ok(Results::new(ids, delete_all(ask, &queue, received).await?))
 }
 
 pub async fn change_visibility(ask: &Ask<'_>, request: One<Hidden>) -> Result<Nothing, Fault> {
-    let queue = find(ask, &request.queue_url).await?;
+    let queue = find_for_worker(ask, &request.queue_url).await?;
     check(&request.what.receipt_handle)?;
     only(hide(ask, &queue, vec![request.what]).await?)
 }
@@ -85,9 +87,17 @@ pub async fn change_visibility_batch(
     ask: &Ask<'_>,
     request: Batch<Hidden>,
 ) -> Result<Results<Done>, Fault> {
-    let queue = find(ask, &request.queue_url).await?;
+    let queue = find_for_worker(ask, &request.queue_url).await?;
     let (ids, hidden) = request.checked("ChangeMessageVisibilityBatchRequestEntry")?;
     Ok(Results::new(ids, hide(ask, &queue, hidden).await?))
+}
+
+/// A settle names only a task, and the store reports a task that the caller may not see as missing, which would count as
+/// deleted. So check the queue in the URL here.
+async fn find_for_worker(ask: &Ask<'_>, url: &str) -> Result<Queue, Fault> {
+    let queue = find(ask, url).await?;
+    ask.authorize(Right::Work, &queue.place)?;
+    Ok(queue)
 }
 
 /// A request about one message says less about a malformed handle than a batch.
@@ -125,29 +135,47 @@ async fn delete_all(
             ..v1::CompleteRequest::default()
         }))
     });
-    let errors = settle(ask, actions.collect()).await?;
-    let is_late = |error: &Result<Option<v1::ItemError>, Fault>| match error {
-        Ok(Some(error)) => error.reason == "LEASE_LOST",
-        _ => false,
-    };
-    let ids = handles.into_iter().zip(&errors);
-    let late = ids.filter_map(|(handle, error)| is_late(error).then_some(handle.ok()?.id));
-    let late: Vec<String> = late.collect();
-    if !late.is_empty() {
-        let act = v1::ActRequest {
-            namespace: queue.place.namespace.clone(),
-            ids: late,
-            action: v1::Action::Delete.into(),
-            ..v1::ActRequest::default()
-        };
-        // Some callers may not do this. Then somebody else does the message again, as SQS warns.
-        let _ = ask.call(act).await;
+    let mut errors = settle(ask, actions.collect()).await?;
+    let stale = handles.into_iter().zip(&mut errors);
+    let stale = stale.filter_map(|(handle, error)| {
+        let problem = error
+            .as_mut()
+            .ok()?
+            .take_if(|problem| problem.case == Case::LeaseLost);
+        problem.and(Some((handle.ok()?.id, error)))
+    });
+    let (ids, stale): (Vec<_>, Vec<_>) = stale.unzip();
+    for (error, problem) in stale.into_iter().zip(delete_by_id(ask, queue, ids).await) {
+        // This takes `Manage`. Without it the message is delivered again, as AWS documents for a stale handle.
+        *error = Ok(problem.filter(|problem| problem.case != Case::NotAllowed));
     }
     let results = errors.into_iter().map(|error| match error? {
-        Some(error) if !is_gone(&error) => Err(Fault::of_item(error)),
+        Some(problem) if !is_gone(&problem) => Err(problem.into()),
         _ => Ok(Done {}),
     });
     Ok(results.collect())
+}
+
+/// Deletes tasks regardless of their lease. Returns the error for each id, if any.
+async fn delete_by_id(ask: &Ask<'_>, queue: &Queue, ids: Vec<String>) -> Vec<Option<Problem>> {
+    let count = ids.len();
+    if count == 0 {
+        return Vec::new();
+    }
+    let act = v1::ActRequest {
+        namespace: queue.place.namespace.clone(),
+        ids,
+        action: v1::Action::Delete.into(),
+        ..v1::ActRequest::default()
+    };
+    let error = |item: v1::ActResult| match item.result {
+        Some(v1::act_result::Result::Error(error)) => Some(error.into()),
+        _ => None,
+    };
+    match ask.call(act).await {
+        Ok(response) => response.results.into_iter().map(error).collect(),
+        Err(problem) => vec![Some(problem); count],
+    }
 }
 
 async fn hide(
@@ -175,14 +203,14 @@ async fn hide(
              visibility timeout change.",
             hidden.receipt_handle
         ))),
-        Some(error) => Err(Fault::of_item(error)),
+        Some(error) => Err(error.into()),
     });
     Ok(results.collect())
 }
 
 /// Whether another worker has the message, or nobody any more.
-fn is_gone(error: &v1::ItemError) -> bool {
-    ["LEASE_LOST", "TASK_NOT_FOUND"].contains(&&*error.reason)
+fn is_gone(problem: &Problem) -> bool {
+    matches!(problem.case, Case::LeaseLost | Case::TaskNotFound)
 }
 
 /// Makes messages visible again at once.
@@ -204,7 +232,7 @@ fn back(queue: &Queue, handle: &Handle) -> Action {
 async fn settle(
     ask: &Ask<'_>,
     actions: Vec<Result<Action, Fault>>,
-) -> Result<Vec<Result<Option<v1::ItemError>, Fault>>, Fault> {
+) -> Result<Vec<Result<Option<Problem>, Fault>>, Fault> {
     let good = actions.iter().flatten().cloned();
     let settles = good.map(|action| v1::Settle {
         action: Some(action),
@@ -218,7 +246,7 @@ async fn settle(
     let errors = actions.into_iter().map(|action| {
         action?;
         match results.next().and_then(|result| result.result) {
-            Some(v1::settle_result::Result::Error(error)) => Ok(Some(error)),
+            Some(v1::settle_result::Result::Error(error)) => Ok(Some(error.into())),
             _ => Ok(None),
         }
     });
