@@ -1,18 +1,9 @@
 //! The one table of errors. It says what a client sees for everything that can go wrong, in both protocols.
 
-use std::time::Duration;
-
-use axum::response::{IntoResponse, Response as HttpResponse};
-use http::header::{ACCEPT_ENCODING, ALLOW, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
-use http::{HeaderName, HeaderValue, StatusCode};
-use prost::Message as _;
-use serde_json::{Map, Value};
+use http::StatusCode;
 use taskstore_api::v1;
-use tonic::{Code, Status};
-use tonic_types::{ErrorDetails, StatusExt};
+use tonic::Code;
 
-use super::json::Shown;
-use super::protocol;
 use limits::KEY_BYTES_MAX;
 use service::request::{Error, UnavailableCause};
 use state::command::{Limit, Rejection, TaskState};
@@ -41,7 +32,7 @@ macro_rules! cases {
                 }
             }
 
-            fn row(self) -> (Code, u16, &'static str, &'static str) {
+            pub(crate) fn row(self) -> (Code, u16, &'static str, &'static str) {
                 match self {
                     $(Case::$case => (Code::$code, $status, $reason, $title),)+
                 }
@@ -110,6 +101,8 @@ impl Case {
     }
 }
 
+pub type ApiResult<T> = Result<T, Problem>;
+
 /// An error on its way to a client. `facts` name the field, limit or id at fault, for programs.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Problem {
@@ -157,7 +150,7 @@ impl Problem {
         self
     }
 
-    pub(super) fn retry_after_ms(mut self, retry_after_ms: u64) -> Problem {
+    pub(crate) fn retry_after_ms(mut self, retry_after_ms: u64) -> Problem {
         self.retry_after_ms = Some(retry_after_ms);
         self
     }
@@ -184,9 +177,7 @@ impl Problem {
 }
 
 /// The fact that tells a caller what it can send instead of something compressed.
-const ACCEPTED: &str = "accept_encoding";
-/// Facts that are headers of HTTP, too.
-const IN_HEADERS: [(&str, HeaderName); 2] = [("allow", ALLOW), (ACCEPTED, ACCEPT_ENCODING)];
+pub(crate) const ACCEPTED: &str = "accept_encoding";
 
 /// Retry advice for a request that was refused because of a full disk, in milliseconds.
 const DISK_RETRY_MS: u64 = 5_000;
@@ -289,81 +280,13 @@ impl From<Rejection> for Problem {
     }
 }
 
-impl From<Problem> for Status {
-    fn from(problem: Problem) -> Status {
-        let mut details = ErrorDetails::new();
-        let facts: std::collections::HashMap<String, String> = problem
-            .facts
-            .iter()
-            .map(|(name, value)| ((*name).to_owned(), value.clone()))
-            .collect();
-        if problem.case == Case::InvalidField
-            && let (Some(field), Some(bound)) = (facts.get("field"), facts.get("bound"))
-        {
-            details.add_bad_request_violation(field, bound);
-        }
-        let accepted = facts
-            .get(ACCEPTED)
-            .and_then(|accepted| accepted.parse().ok());
-        details.set_error_info(problem.case.reason(), DOMAIN, facts);
-        if let Some(retry_after_ms) = problem.retry_after_ms {
-            details.set_retry_info(Some(Duration::from_millis(retry_after_ms)));
-        }
-        let mut status = Status::with_error_details(problem.case.code(), problem.detail, details);
-        if let Some(accepted) = accepted {
-            // Clients that compress look here for what else they can send.
-            let metadata = status.metadata_mut();
-            metadata.insert("grpc-accept-encoding", accepted);
-        }
-        status
-    }
-}
-
-/// The answer follows RFC 9457. The facts are members of the JSON object beside the standard ones.
-impl IntoResponse for Problem {
-    fn into_response(self) -> HttpResponse {
-        let (_, status, reason, title) = self.case.row();
-        let in_headers = self.facts.iter().filter_map(|(fact, value)| {
-            let (_, header) = IN_HEADERS.into_iter().find(|(name, _)| name == fact)?;
-            Some((header, HeaderValue::from_str(value).ok()?))
-        });
-        let in_headers: Vec<_> = in_headers.collect();
-        let mut body = Map::new();
-        body.insert("type".into(), format!("tag:{DOMAIN},2026:{reason}").into());
-        body.insert("title".into(), title.into());
-        body.insert("status".into(), status.into());
-        body.insert("detail".into(), self.detail.into());
-        body.insert("reason".into(), reason.into());
-        for (name, value) in self.facts {
-            body.insert(name.into(), value.into());
-        }
-        if let Some(record) = self.record {
-            let encoded = record.encode_to_vec();
-            let shown = Shown::new(protocol::message("Record"), &encoded, true);
-            let shown = serde_json::to_value(shown).expect("records hold nothing that JSON cannot");
-            body.insert("record".into(), shown);
-        }
-        let mut response = HttpResponse::new(Value::Object(body).to_string().into());
-        *response.status_mut() = self.case.status();
-        let headers = response.headers_mut();
-        headers.insert(
-            CONTENT_TYPE,
-            HeaderValue::from_static("application/problem+json"),
-        );
-        headers.extend(in_headers);
-        if self.case.status() == StatusCode::UNAUTHORIZED {
-            headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
-        }
-        if let Some(retry_after_ms) = self.retry_after_ms {
-            // The header counts whole seconds, and 0 would make all clients retry at once.
-            headers.insert(RETRY_AFTER, retry_after_ms.div_ceil(1_000).max(1).into());
-        }
-        response
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use axum::response::IntoResponse;
+    use http::header::{CONTENT_TYPE, RETRY_AFTER};
+    use tonic::Status;
+    use tonic_types::StatusExt;
+
     use super::*;
     use state::id::TaskId;
 

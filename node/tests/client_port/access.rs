@@ -10,9 +10,9 @@ use http::Method;
 use http::header::AUTHORIZATION;
 use prost::Message;
 use serde_json::json;
-use server::callers::Callers;
-use server::calls::Calls;
-use server::sites::Sites;
+use server::auth::Callers;
+use server::auth::origin_check::Sites;
+use server::handlers::dispatch::Calls;
 use service::request::{Error, Request, Response};
 use service::{Door, Rules};
 use state::access::read;
@@ -22,7 +22,7 @@ use tokio::sync::watch;
 use tonic::Code;
 use tower::ServiceExt;
 
-use crate::port::*;
+use crate::fixture::*;
 use crate::stream::Caller;
 
 const RIGHTS: [&str; 5] = ["Create", "Work", "Read", "Write", "Manage"];

@@ -7,7 +7,7 @@ use serde_json::json;
 use service::request::{Request, Response};
 use state::command::*;
 
-use crate::port::*;
+use crate::fixture::*;
 
 /// Creates a task from a body and returns the task that the service got.
 async fn created(port: &Port, body: impl Into<axum::body::Body>) -> NewTask {

@@ -1,16 +1,16 @@
 //! Tests the client port over both protocols, gRPC and HTTP/JSON.
 
 mod access;
-mod answered;
-mod carried;
+mod backpressure;
+mod errors;
+mod fixture;
 mod json;
-mod malformed;
 mod openapi;
-mod page;
-mod port;
-mod refused;
-mod rights;
+mod operations;
+mod pass_through;
+mod permissions;
 mod schedules;
 mod sqs;
 mod stream;
-mod unread;
+mod ui;
+mod validation;

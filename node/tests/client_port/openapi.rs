@@ -6,7 +6,7 @@ use http::Method;
 use serde_json::{Value, json};
 use service::request::{Request, Response};
 
-use crate::port::*;
+use crate::fixture::*;
 
 /// Checks a value against the schema at `place` in a document.
 fn check(document: &Value, place: &str, value: &Value) {

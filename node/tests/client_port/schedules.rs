@@ -10,7 +10,7 @@ use state::schedule::command::Change;
 use taskstore_api::v1;
 use taskstore_api::v1::schedules_client::SchedulesClient;
 
-use crate::port::*;
+use crate::fixture::*;
 
 const SCHEDULE: &str = "/v1/namespaces/n/schedules/s";
 

@@ -12,7 +12,7 @@ use taskstore_api::v1;
 use tokio::sync::watch;
 
 use crate::access::{callers, rule, rules, token};
-use crate::port::*;
+use crate::fixture::*;
 
 type Reply = Result<Response, Error>;
 

@@ -11,8 +11,8 @@ use bytes::BytesMut;
 use futures::future::BoxFuture;
 use http_body_util::BodyExt;
 use prost::Message;
-use server::calls::Calls;
-use server::sites::Sites;
+use server::auth::origin_check::Sites;
+use server::handlers::dispatch::Calls;
 use service::Door;
 use service::metrics::Metrics;
 use service::request::{Error, Request, Response};
@@ -24,7 +24,7 @@ use tonic::{Code, Streaming};
 use tonic_types::StatusExt;
 use tower::ServiceExt;
 
-use crate::port::*;
+use crate::fixture::*;
 
 const CREATE: &str = "/taskstore.v1.Tasks/Create";
 

@@ -13,8 +13,8 @@ use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, Seq
 use serde_json::value::RawValue;
 
 use super::check;
+use super::malformed::{self, BYTE_ORDER_MARK, whole_pairs};
 use super::scalar::Scalar;
-use super::unreadable::{self, BYTE_ORDER_MARK, whole_pairs};
 use super::wire::Value;
 use crate::error::Problem;
 use crate::protocol::{self, Field, Kind, Message};
@@ -122,7 +122,7 @@ fn parse(of: &'static Message, named: &Named, json: &[u8]) -> Result<Vec<u8>, Pr
     let tracked = serde_path_to_error::Deserializer::new(&mut reader, &mut track);
     match message.deserialize(tracked).and_then(|()| reader.end()) {
         Ok(()) => Ok(out),
-        Err(error) => Err(unreadable::problem(&track.path().to_string(), &error, json)),
+        Err(error) => Err(malformed::problem(&track.path().to_string(), &error, json)),
     }
 }
 

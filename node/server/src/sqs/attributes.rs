@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::fault::{Fault, Kind};
-use super::place::Place;
+use super::context::Place;
+use super::error::{Fault, Kind};
 use limits::{ATTEMPTS_MAX, PAYLOAD_BYTES_MAX};
 
 pub const DELAY: &str = "DelaySeconds";

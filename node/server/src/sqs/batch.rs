@@ -5,7 +5,7 @@ use std::collections::HashSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::fault::{Failed, Fault, Kind};
+use super::error::{Failed, Fault, Kind};
 
 const ENTRIES_MAX: usize = 10;
 

@@ -3,9 +3,9 @@
 use taskstore_api::v1;
 use uuid::Uuid;
 
-use super::fault::Fault;
-use super::place::{Ask, Place};
-use super::queue::Queue;
+use super::context::{Ask, Place};
+use super::error::Fault;
+use super::queue_record::Queue;
 use super::settle::Handle;
 use crate::error::Case;
 

@@ -11,8 +11,8 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use taskstore_api::v1::Task;
 
-use super::fault::Fault;
-use crate::callers::signature::hex;
+use super::error::Fault;
+use crate::auth::sigv4::hex;
 
 const WITH_ATTRIBUTES: &str = "application/vnd.taskstore.sqs+json";
 const JSON: &str = "application/json";

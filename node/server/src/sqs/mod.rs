@@ -9,11 +9,11 @@
 
 mod attributes;
 mod batch;
+mod context;
 mod dead_letters;
-mod fault;
+mod error;
 mod message;
-mod place;
-mod queue;
+mod queue_record;
 mod queues;
 mod receive;
 mod send;
@@ -28,12 +28,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
-use self::fault::{Fault, Kind};
-use self::place::Ask;
-pub use self::queue::KEYS as QUEUE_KEYS;
-use crate::calls::Calls;
+use self::context::Ask;
+use self::error::{Fault, Kind};
+pub use self::queue_record::KEYS as QUEUE_KEYS;
 use crate::error::Problem;
-use crate::http::read_body;
+use crate::handlers::dispatch::Calls;
+use crate::net::body::read_body;
 use limits::REQUEST_BYTES_MAX;
 
 /// Names the action of a request.

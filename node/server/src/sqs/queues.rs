@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 use taskstore_api::v1;
 
 use super::attributes::{self, Attributes};
-use super::fault::{Fault, Kind};
-use super::place::{Ask, Place};
-use super::queue::{KEYS, Queue, Settings, find, key, newest, read, write};
+use super::context::{Ask, Place};
+use super::error::{Fault, Kind};
+use super::queue_record::{KEYS, Queue, Settings, find, key, newest, read, write};
 use crate::error::Problem;
 use limits::{ATTEMPTS_MAX, PAGE_SIZE_MAX};
 use service::clock::now_ms;

@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 use taskstore_api::v1;
 
 use super::attributes::{VISIBILITY, WAIT};
+use super::context::{ACCOUNT, Ask};
 use super::dead_letters;
-use super::fault::Fault;
+use super::error::Fault;
 use super::message::{Attributes, Message, digest, digest_of};
-use super::place::{ACCOUNT, Ask};
-use super::queue::find;
+use super::queue_record::find;
 use super::send::sequence;
 use super::settle::{Handle, show_again};
 

@@ -8,11 +8,11 @@ use uuid::{Builder, Uuid};
 
 use super::attributes::{BY_CONTENT, DELAY, RETENTION, SCOPE, SIZE};
 use super::batch::{Batch, One, Results};
-use super::fault::{Fault, Kind};
+use super::context::Ask;
+use super::error::{Fault, Kind};
 use super::message::{self, Attributes, Message, digest, digest_of};
-use super::place::Ask;
-use super::queue::{Queue, find};
-use crate::callers::signature::hex;
+use super::queue_record::{Queue, find};
+use crate::auth::sigv4::hex;
 use crate::error::{Case, Problem};
 use limits::PAYLOAD_BYTES_MAX;
 use service::clock::now_ms;

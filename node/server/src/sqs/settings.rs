@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 use taskstore_api::v1;
 
 use super::attributes::{self, Attributes};
-use super::fault::Fault;
-use super::place::Ask;
-use super::queue::{Queue, newest, write};
+use super::context::Ask;
+use super::error::Fault;
+use super::queue_record::{Queue, newest, write};
 use super::queues::{AtUrl, Nothing, check_redrive};
 use service::clock::now_ms;
 

@@ -7,9 +7,9 @@ use taskstore_api::v1;
 use taskstore_api::v1::settle::Action;
 
 use super::batch::{Batch, Done, One, Results};
-use super::fault::{Fault, Kind};
-use super::place::Ask;
-use super::queue::{Queue, find};
+use super::context::Ask;
+use super::error::{Fault, Kind};
+use super::queue_record::{Queue, find};
 use super::queues::Nothing;
 use super::receive::bounded;
 use crate::error::{Case, Problem};

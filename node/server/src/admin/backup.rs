@@ -1,0 +1,188 @@
+//! The admin port's calls about backups. Converts requests to the types of `backup`, and its errors to gRPC
+//! statuses.
+
+use std::sync::Arc;
+
+use futures::TryStreamExt;
+use taskstore_api::v1;
+use tonic::Status;
+use uuid::Uuid;
+
+use super::{Reports, missing};
+use backup::check::{Unfit, check as check_archive};
+use backup::claims;
+use backup::credentials::{Credentials, referred};
+use backup::delete;
+use backup::destination::Destination;
+use backup::error::Error;
+use backup::layout::{Archive, BackupName};
+use backup::manifest::ManifestRef;
+use backup::retention::Keep;
+use backup::write::Order;
+use limits::BACKUPS_LISTED_MAX;
+use member::Member;
+use member::backups::Target;
+use member::running::Running;
+use member::shipping;
+use service::clock::now_ms;
+
+/// Starts a backup. Everything that can be refused is refused before the stream begins.
+pub fn backup(
+    member: &Member,
+    running: Arc<Running>,
+    request: v1::BackupRequest,
+) -> Result<Reports<v1::BackupProgress>, Status> {
+    let target = target(member, request.destination)?;
+    let order = Order {
+        name: BackupName::parse(&request.name).map_err(status)?,
+        asked_by: Some(request.uid).filter(|uid| !uid.is_empty()),
+        previous: request.previous.map(previous).transpose()?,
+        created_at_ms: now_ms(),
+        created_by: running.creator(),
+        bytes_per_second_max: Some(request.bytes_per_second_max),
+    };
+    let reports = member
+        .backups
+        .start(running, target, order)
+        .ok_or_else(|| Status::unavailable("another backup of this member is under way"))?;
+    Ok(Box::pin(reports.map_err(status)))
+}
+
+/// Starts or stops shipping the log. The stream ends at once if there is nothing to ship any more.
+pub fn ship_log(
+    member: &Member,
+    running: Arc<Running>,
+    request: v1::ShipLogRequest,
+) -> Result<Reports<v1::LogShipped>, Status> {
+    let order = match request.destination {
+        Some(asked) => Some(shipping::Order {
+            target: target(member, Some(asked))?,
+            bytes_per_second_max: request.bytes_per_second_max,
+        }),
+        None => None,
+    };
+    let Some(shipped) = member.shipping.order(running, &member.backups, order) else {
+        return Ok(Box::pin(futures::stream::empty()));
+    };
+    // The stream ends with the job, which is stopped or replaced by another one.
+    let stream = futures::stream::unfold((shipped, true), |(mut shipped, is_first)| async move {
+        if !is_first {
+            shipped.changed().await.ok()?;
+        }
+        let message = shipped.borrow_and_update().clone();
+        Some((Ok(message), (shipped, false)))
+    });
+    Ok(Box::pin(stream))
+}
+
+pub async fn check(
+    member: &Member,
+    request: v1::CheckDestinationRequest,
+) -> Result<v1::CheckDestinationResponse, Status> {
+    let target = target(member, request.destination)?;
+    target.destination.make_folder().await.map_err(status)?;
+    let archive = connect(member, &target).await?;
+    let unique = Uuid::new_v4().simple().to_string();
+    let highest = claims::highest(&archive.bucket, &archive.lineage.cluster_id);
+    match check_archive(&archive, &unique).await {
+        Ok(()) => Ok(v1::CheckDestinationResponse {
+            incarnation_max: highest.await.map_err(status)?.into(),
+            ..v1::CheckDestinationResponse::default()
+        }),
+        Err(Unfit::Lacks { missing, reason }) => Ok(v1::CheckDestinationResponse {
+            missing: missing.to_string(),
+            reason,
+            // A member that may no longer delete, for example, can still read.
+            incarnation_max: highest.await.unwrap_or(0).into(),
+        }),
+        Err(Unfit::Failed(error)) => Err(status(error)),
+    }
+}
+
+pub async fn prune(
+    member: &Member,
+    request: v1::PruneBackupsRequest,
+) -> Result<v1::PruneBackupsResponse, Status> {
+    if request.in_use.len() > BACKUPS_LISTED_MAX {
+        let bound = format!("in_use must be at most {BACKUPS_LISTED_MAX} names");
+        return Err(Status::invalid_argument(bound));
+    }
+    let in_use = request.in_use.iter().map(|name| BackupName::parse(name));
+    let keep = Keep {
+        count: Some(request.keep_count)
+            .filter(|count| *count > 0)
+            .map(|count| usize::try_from(count).unwrap_or(usize::MAX)),
+        age_ms: Some(request.keep_age_ms).filter(|age_ms| *age_ms > 0),
+        in_use: in_use.collect::<Result<_, _>>().map_err(status)?,
+    };
+    let archive = connect(member, &target(member, request.destination)?).await?;
+    // The earlier of both clocks counts. So one clock that runs ahead does not make backups look too old.
+    let asked_at_ms = Some(request.now_ms).filter(|now_ms| *now_ms > 0);
+    let now_ms = asked_at_ms.map_or_else(now_ms, |asked_at_ms| asked_at_ms.min(now_ms()));
+    let pruned = delete::prune(&archive, &keep, now_ms).await;
+    let pruned = pruned.map_err(status)?;
+    let names = |names: Vec<BackupName>| names.iter().map(ToString::to_string).collect();
+    Ok(v1::PruneBackupsResponse {
+        deleted: names(pruned.deleted),
+        kept: names(pruned.kept),
+        put_off: pruned.is_put_off,
+    })
+}
+
+async fn connect(member: &Member, target: &Target) -> Result<Archive, Status> {
+    target.archive(&member.config.member).await.map_err(status)
+}
+
+fn target(member: &Member, asked: Option<v1::BackupDestination>) -> Result<Target, Status> {
+    let asked = asked.ok_or_else(|| missing("destination"))?;
+    let given = |text: String| Some(text).filter(|text| !text.is_empty());
+    let dir = member.config.backup_credentials_dir.as_deref();
+    let credentials = Credentials::referred(dir, &asked.credentials).map_err(status)?;
+    let destination = Destination {
+        url: asked.url,
+        endpoint: given(asked.endpoint),
+        region: given(asked.region),
+        path_style: asked.path_style,
+        account: given(asked.account),
+        ca_pem: given(asked.ca_pem),
+        encryption_keys: referred(dir, "encryption_keys", &asked.encryption_keys)
+            .map_err(status)?,
+    };
+    destination.parse().map_err(status)?;
+    Ok(Target {
+        destination,
+        credentials,
+    })
+}
+
+fn previous(asked: v1::BackupRef) -> Result<ManifestRef, Status> {
+    let name = BackupName::parse(&asked.name).map_err(status)?;
+    let is_sha256 =
+        asked.checksum.len() == 64 && asked.checksum.bytes().all(|b| b.is_ascii_hexdigit());
+    if !is_sha256 {
+        return Err(Status::invalid_argument(
+            "previous.checksum must be 64 hexadecimal digits",
+        ));
+    }
+    Ok(ManifestRef {
+        name,
+        checksum: asked.checksum,
+    })
+}
+
+fn status(error: Error) -> Status {
+    let text = error.to_string();
+    match error {
+        Error::Invalid { .. } => Status::invalid_argument(text),
+        Error::Forbidden { .. } => Status::permission_denied(text),
+        Error::Missing { .. } => Status::not_found(text),
+        Error::Taken { .. } => Status::already_exists(text),
+        Error::Damaged { .. } => Status::data_loss(text),
+        Error::Newer { .. }
+        | Error::Foreign { .. }
+        | Error::Locked { .. }
+        | Error::Outlived { .. }
+        | Error::Unsupported { .. } => Status::failed_precondition(text),
+        Error::Unavailable { .. } | Error::Behind(_) | Error::Local(_) => Status::unavailable(text),
+    }
+}

@@ -1,0 +1,355 @@
+//! The admin service: gRPC over mutual TLS, for the operator's certificate only.
+//!
+//! `WatchStatus` pushes the member's own view of itself: whenever something in it flips, and every five
+//! seconds as a sign of life.
+
+mod backup;
+pub mod metrics;
+pub mod tls;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::stream::BoxStream;
+use taskstore_api::v1;
+use taskstore_api::v1::admin_server::Admin;
+use taskstore_api::v1::change_membership_request::Change as Asked;
+use tonic::{Request, Response, Status};
+
+use member::changes::Changes;
+use member::running::{OrderError, Running};
+use member::{Member, log_id};
+use raft::membership::{Change, ChangeError};
+use storage::types::MemberName;
+
+/// Shortest time between two status messages.
+const STATUS_PAUSE: Duration = Duration::from_millis(100);
+/// Longest time between two status messages.
+const STATUS_EVERY: Duration = Duration::from_secs(5);
+/// How long a hand-over of leadership may take before the caller is told that no member took over.
+const HAND_OVER_PATIENCE: Duration = Duration::from_secs(5);
+
+pub type Reports<T> = BoxStream<'static, Result<T, Status>>;
+type Answer<T> = Result<Response<T>, Status>;
+
+/// The admin service of one member.
+pub struct AdminService {
+    pub member: Arc<Member>,
+}
+
+#[tonic::async_trait]
+impl Admin for AdminService {
+    type WatchStatusStream = Reports<v1::MemberStatus>;
+    type BackupStream = Reports<v1::BackupProgress>;
+    type ShipLogStream = Reports<v1::LogShipped>;
+
+    async fn watch_status(
+        &self,
+        _request: Request<v1::WatchStatusRequest>,
+    ) -> Answer<Self::WatchStatusStream> {
+        let changes = Changes::of(self.member.clone());
+        let stream = futures::stream::unfold((changes, None), |(mut changes, last)| async move {
+            let status = next_status(&mut changes, last.as_ref()).await;
+            Some((Ok(status.clone()), (changes, Some(status))))
+        });
+        Ok(Response::new(Box::pin(stream)))
+    }
+
+    async fn format(&self, request: Request<v1::FormatRequest>) -> Answer<v1::FormatResponse> {
+        let asked = request
+            .into_inner()
+            .identity
+            .ok_or_else(|| missing("identity"))?;
+        self.member
+            .format(&asked)
+            .await
+            .map_err(Status::failed_precondition)?;
+        Ok(Response::new(v1::FormatResponse {
+            identity: Some(asked),
+        }))
+    }
+
+    async fn initialize(
+        &self,
+        request: Request<v1::InitializeRequest>,
+    ) -> Answer<v1::InitializeResponse> {
+        let voters = request.into_inner().voters.into_iter();
+        let voters: BTreeMap<_, _> = voters.map(|member| (member.id, member.name)).collect();
+        if voters.is_empty() {
+            return Err(missing("voters"));
+        }
+        let running = self.running()?;
+        running
+            .consensus
+            .initialize(voters)
+            .await
+            .map_err(membership_status)?;
+        Ok(Response::new(v1::InitializeResponse {}))
+    }
+
+    async fn change_membership(
+        &self,
+        request: Request<v1::ChangeMembershipRequest>,
+    ) -> Answer<v1::ChangeMembershipResponse> {
+        let request = request.into_inner();
+        let change = match request.change.ok_or_else(|| missing("change"))? {
+            Asked::AddLearners(add) => {
+                let named = |member: v1::Member| (member.id, MemberName(member.name));
+                Change::AddLearners(add.members.into_iter().map(named).collect())
+            }
+            Asked::SetVoters(set) => Change::SetVoters(set.voters.into_iter().collect()),
+            Asked::RemoveLearners(gone) => {
+                Change::RemoveLearners(gone.members.into_iter().collect())
+            }
+        };
+        let expected = request
+            .expected_membership
+            .ok_or_else(|| missing("expected_membership"))?;
+        let running = self.running()?;
+        let view = running
+            .consensus
+            .change_membership(
+                change,
+                Some((expected.term, expected.index)),
+                request.expected_term,
+            )
+            .await
+            .map_err(membership_status)?;
+        Ok(Response::new(v1::ChangeMembershipResponse {
+            membership: Some(view),
+        }))
+    }
+
+    async fn reserve_members(
+        &self,
+        request: Request<v1::ReserveMembersRequest>,
+    ) -> Answer<v1::ReserveMembersResponse> {
+        let request = request.into_inner();
+        if request.operation_id.is_empty() || request.operation_id.len() > 64 {
+            return Err(Status::invalid_argument(
+                "operation_id must be 1 to 64 characters",
+            ));
+        }
+        if !(1..=7).contains(&request.count) {
+            return Err(Status::invalid_argument("count must be 1 to 7"));
+        }
+        let running = self.running()?;
+        let member_ids = running
+            .reserve_members(request.operation_id, request.count)
+            .await
+            .map_err(|error| order_status(error.into()))?;
+        Ok(Response::new(v1::ReserveMembersResponse { member_ids }))
+    }
+
+    async fn transfer_leader(
+        &self,
+        request: Request<v1::TransferLeaderRequest>,
+    ) -> Answer<v1::TransferLeaderResponse> {
+        let request = request.into_inner();
+        let running = self.running()?;
+        let consensus = &running.consensus;
+        let term = consensus.metrics().current_term;
+        if request.expected_term != 0 && term != request.expected_term {
+            return Err(Status::aborted(format!(
+                "expected_term is {}, the term is {term}",
+                request.expected_term
+            )));
+        }
+        let to = Some(request.to).filter(|to| *to != 0);
+        running
+            .hand_over(to, HAND_OVER_PATIENCE)
+            .await
+            .map_err(order_status)?;
+        let deadline = Instant::now() + HAND_OVER_PATIENCE;
+        let mut watch = consensus.watch_metrics();
+        loop {
+            let metrics = watch.current();
+            if let Some(leader_id) = metrics.current_leader
+                && leader_id != metrics.id
+            {
+                let answer = v1::TransferLeaderResponse {
+                    leader_id,
+                    term: metrics.current_term,
+                };
+                return Ok(Response::new(answer));
+            }
+            let changed = tokio::time::timeout_at(deadline.into(), watch.changed()).await;
+            if !matches!(changed, Ok(true)) {
+                return Err(Status::unavailable("no new leader is known yet"));
+            }
+        }
+    }
+
+    async fn set_fenced(
+        &self,
+        request: Request<v1::SetFencedRequest>,
+    ) -> Answer<v1::SetFencedResponse> {
+        self.member
+            .fence(request.into_inner().fenced)
+            .await
+            .map_err(Status::failed_precondition)?;
+        Ok(Response::new(v1::SetFencedResponse {}))
+    }
+
+    async fn raise_feature_level(
+        &self,
+        request: Request<v1::RaiseFeatureLevelRequest>,
+    ) -> Answer<v1::RaiseFeatureLevelResponse> {
+        let level = request.into_inner().level;
+        self.running()?
+            .raise_feature_level(level)
+            .await
+            .map_err(order_status)?;
+        Ok(Response::new(v1::RaiseFeatureLevelResponse {}))
+    }
+
+    async fn snapshot(
+        &self,
+        _request: Request<v1::SnapshotRequest>,
+    ) -> Answer<v1::SnapshotResponse> {
+        let running = self.running()?;
+        let snapshot = running
+            .snapshots
+            .cut_now()
+            .await
+            .map_err(Status::unavailable)?;
+        Ok(Response::new(v1::SnapshotResponse {
+            log_id: Some(log_id(snapshot.position())),
+            bytes: snapshot.bytes,
+            state_hash: format!("{:032x}", snapshot.header.state_hash),
+        }))
+    }
+
+    async fn backup(&self, request: Request<v1::BackupRequest>) -> Answer<Self::BackupStream> {
+        let running = self.running()?;
+        let stream = backup::backup(&self.member, running, request.into_inner())?;
+        Ok(Response::new(stream))
+    }
+
+    async fn check_destination(
+        &self,
+        request: Request<v1::CheckDestinationRequest>,
+    ) -> Answer<v1::CheckDestinationResponse> {
+        let answer = backup::check(&self.member, request.into_inner()).await?;
+        Ok(Response::new(answer))
+    }
+
+    async fn ship_log(&self, request: Request<v1::ShipLogRequest>) -> Answer<Self::ShipLogStream> {
+        let running = self.running()?;
+        let stream = backup::ship_log(&self.member, running, request.into_inner())?;
+        Ok(Response::new(stream))
+    }
+
+    async fn prune_backups(
+        &self,
+        request: Request<v1::PruneBackupsRequest>,
+    ) -> Answer<v1::PruneBackupsResponse> {
+        let answer = backup::prune(&self.member, request.into_inner()).await?;
+        Ok(Response::new(answer))
+    }
+
+    async fn set_access(
+        &self,
+        request: Request<v1::SetAccessRequest>,
+    ) -> Answer<v1::SetAccessResponse> {
+        let access = request.into_inner().access;
+        let access = access.as_ref().map(state::access::read::access).transpose();
+        let access = access.map_err(|malformed| Status::invalid_argument(malformed.0))?;
+        self.member.set_access(access).await.map_err(order_status)?;
+        Ok(Response::new(v1::SetAccessResponse {}))
+    }
+}
+
+impl AdminService {
+    fn running(&self) -> Result<Arc<Running>, Status> {
+        self.member.running().ok_or_else(|| {
+            let phase = self.member.phase_name();
+            Status::failed_precondition(format!("Raft is not running: the member is {phase}"))
+        })
+    }
+}
+
+/// Returns the next status to send: waits until it differs from `last`, or until a sign of life is due.
+async fn next_status(changes: &mut Changes, last: Option<&v1::MemberStatus>) -> v1::MemberStatus {
+    let sign_of_life = Instant::now() + STATUS_EVERY;
+    loop {
+        let status = changes.status();
+        let Some(last) = last else { return status };
+        if flips(last) != flips(&status) || Instant::now() >= sign_of_life {
+            return status;
+        }
+        tokio::time::sleep(STATUS_PAUSE).await;
+        tokio::select! {
+            () = changes.changed() => {}
+            () = tokio::time::sleep_until(sign_of_life.into()) => {}
+        }
+    }
+}
+
+/// Returns a status without the parts whose change is not worth a message, such as log positions, which move
+/// all the time. The end of the log stays in while no leader is known: only an election moves it then, and it
+/// tells how much a recovery would save.
+fn flips(status: &v1::MemberStatus) -> v1::MemberStatus {
+    let mut status = status.clone();
+    if let Some(raft) = &mut status.raft {
+        if raft.leader_id != 0 {
+            raft.last_log_index = 0;
+            raft.last_log_term = 0;
+        }
+        raft.committed_index = 0;
+        raft.applied_index = 0;
+        raft.state_hash.clear();
+        raft.snapshot_index = 0;
+    }
+    status
+}
+
+fn membership_status(error: ChangeError) -> Status {
+    let text = error.to_string();
+    match error {
+        ChangeError::NotLeader { .. } => Status::unavailable(text),
+        ChangeError::Outdated(_) => Status::aborted(text),
+        ChangeError::Refused(_) => Status::failed_precondition(text),
+        ChangeError::Unknown(_) => Status::deadline_exceeded(text),
+    }
+}
+
+fn order_status(error: OrderError) -> Status {
+    let text = error.to_string();
+    match error {
+        OrderError::Refused(_) => Status::failed_precondition(text),
+        OrderError::NotCommitted(_) | OrderError::NotInTime(_) => Status::unavailable(text),
+    }
+}
+
+pub(crate) fn missing(field: &str) -> Status {
+    Status::invalid_argument(format!("{field} is required"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_end_of_the_log_is_worth_a_message_only_while_no_leader_is_known() {
+        let status = |leader_id, last_log_index, last_log_term| {
+            let raft = v1::RaftStatus {
+                leader_id,
+                last_log_index,
+                last_log_term,
+                committed_index: last_log_index,
+                ..v1::RaftStatus::default()
+            };
+            flips(&v1::MemberStatus {
+                raft: Some(raft),
+                ..v1::MemberStatus::default()
+            })
+        };
+        assert_eq!(status(7, 1, 1), status(7, 2, 3));
+        assert_ne!(status(0, 1, 1), status(0, 2, 1));
+        assert_ne!(status(0, 1, 1), status(0, 1, 2));
+        assert_eq!(status(0, 1, 1), status(0, 1, 1));
+        assert_ne!(status(0, 1, 1), status(7, 1, 1));
+    }
+}

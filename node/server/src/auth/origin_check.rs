@@ -1,0 +1,139 @@
+//! Keeps websites from using the store through the browser of somebody who can reach it. The requests of such a browser
+//! come from a trusted address, or with its user's certificate.
+//!
+//! Over HTTPS, and to `localhost`, browsers say in `Sec-Fetch-Site` for which site a request is made. Over plain HTTP
+//! to other hosts, `Origin` and `Host` have to tell. A website can point its own name to the address of the store, and
+//! its scripts may then read the answers, too. So a browser has to use a name that no website has.
+
+use std::net::IpAddr;
+
+use axum::extract::Request;
+use http::HeaderValue;
+use http::header::{ACCEPT_LANGUAGE, HOST, ORIGIN};
+use http::uri::Authority;
+
+use crate::error::{Case, Problem};
+
+/// Top-level names that the public internet does not have.
+const PRIVATE: [&str; 9] = [
+    "arpa",
+    "corp",
+    "home",
+    "internal",
+    "lan",
+    "local",
+    "localhost",
+    "svc",
+    "test",
+];
+
+/// How browsers reach the client port.
+#[derive(Debug, Clone)]
+pub enum Sites {
+    Https,
+    Http {
+        /// Public names that are the store's own.
+        hosts: Vec<String>,
+    },
+}
+
+impl Sites {
+    /// Refuses a request that a browser may have sent for another site than the store's page. Programs are not
+    /// concerned.
+    pub fn admit(&self, request: &Request) -> Result<(), Problem> {
+        let headers = request.headers();
+        let changes = !request.method().is_safe();
+        if let Some(site) = headers.get("sec-fetch-site") {
+            let is_other = site == "cross-site" || site == "same-site";
+            return if changes && is_other {
+                Err(other_site())
+            } else {
+                Ok(())
+            };
+        }
+        let Sites::Http { hosts } = self else {
+            return Ok(());
+        };
+        let origin = headers.get(ORIGIN);
+        // Every browser sends the languages of its user, and no script can keep it from that. Node's `fetch` sends them
+        // too, but adds `Sec-Fetch-Mode`, which browsers send only together with `Sec-Fetch-Site`.
+        let is_of_browser = origin.is_some() || headers.contains_key(ACCEPT_LANGUAGE);
+        if !is_of_browser || headers.contains_key("sec-fetch-mode") {
+            return Ok(());
+        }
+        let host = match request.uri().authority() {
+            Some(authority) => authority.as_str(),
+            None => headers.get(HOST).map_or("", text),
+        };
+        if changes && origin.is_some_and(|origin| !is_of_host(text(origin), host)) {
+            return Err(other_site());
+        }
+        match host.parse::<Authority>() {
+            Ok(authority) if !is_own(authority.host(), hosts) => Err(unknown(authority.host())),
+            Ok(_) => Ok(()),
+            Err(_) => Err(Problem::field("host", "must be the host of the store")),
+        }
+    }
+}
+
+fn text(value: &HeaderValue) -> &str {
+    value.to_str().unwrap_or_default()
+}
+
+fn is_of_host(origin: &str, host: &str) -> bool {
+    let place = origin.split_once("://");
+    place.is_some_and(|(_, place)| place.eq_ignore_ascii_case(host))
+}
+
+fn is_own(host: &str, hosts: &[String]) -> bool {
+    let name = host.trim_start_matches('[').trim_end_matches([']', '.']);
+    let name = name.to_ascii_lowercase();
+    let is_public = match name.rsplit_once('.') {
+        Some((_, top)) => name.parse::<IpAddr>().is_err() && !PRIVATE.contains(&top),
+        None => false,
+    };
+    !is_public || hosts.iter().any(|own| own.eq_ignore_ascii_case(&name))
+}
+
+fn other_site() -> Problem {
+    let detail =
+        "a browser sent this for another site; only the store's own page may change something";
+    Problem::new(Case::OtherSite, detail)
+}
+
+fn unknown(host: &str) -> Problem {
+    let detail = format!(
+        "a browser sent this to {host}, which may be the name of a website; if it is that of this store, start it with \
+         --host {host}"
+    );
+    Problem::new(Case::OtherSite, detail).fact("host", host)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_public_names_have_to_be_given() {
+        let hosts = ["tasks.example.com".to_owned()];
+        for own in [
+            "127.0.0.1",
+            "[::1]",
+            "192.168.1.5",
+            "localhost",
+            "taskstore",
+            "build-box.local",
+            "demo.shop.svc",
+            "Tasks.Example.com.",
+        ] {
+            assert!(is_own(own, &hosts), "{own}");
+        }
+        for other in [
+            "example.com",
+            "tasks.example.com.evil.org",
+            "1.2.3.4.nip.io",
+        ] {
+            assert!(!is_own(other, &hosts), "{other}");
+        }
+    }
+}

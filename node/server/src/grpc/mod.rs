@@ -1,0 +1,149 @@
+//! The operations over gRPC. Path and metadata are checked here, and the message goes to the table of operations.
+
+mod status;
+pub mod stream;
+
+use std::time::Duration;
+
+use axum::body::Body;
+use bytes::{Bytes, BytesMut};
+use http::header::CONTENT_TYPE;
+use http::{HeaderMap, HeaderValue, Request, Response};
+use taskstore_api::frames::{self, Frames};
+use tonic::Status;
+
+use crate::error::{Case, Problem};
+use crate::handlers::dispatch::{Calls, Patience};
+use crate::handlers::operations::Operation;
+use crate::net::body::read_body;
+use limits::REQUEST_BYTES_MAX;
+
+pub const CONTENT: HeaderValue = HeaderValue::from_static("application/grpc");
+
+pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
+
+/// Refuses an idempotency key where nothing uses it, because it must not be silently ignored. The name is the
+/// same in gRPC metadata and in HTTP headers.
+pub fn refuse_idempotency_key(headers: &HeaderMap) -> Result<(), Problem> {
+    if !headers.contains_key(IDEMPOTENCY_KEY) {
+        return Ok(());
+    }
+    let detail = "Idempotency-Key is only for writes of records over HTTP; a create is safe to retry by its id, a \
+                  settle by its lease token, a claim by its claim id, a write over gRPC by its request_id";
+    Err(Problem::new(Case::FeatureNotActive, detail))
+}
+
+/// Returns how long the caller waits, from `grpc-timeout`: up to eight digits and a unit.
+fn asked_timeout(headers: &HeaderMap) -> Result<Option<Duration>, Problem> {
+    let Some(value) = headers.get("grpc-timeout") else {
+        return Ok(None);
+    };
+    let parse = || {
+        let (digits, unit) = value
+            .to_str()
+            .ok()?
+            .split_at_checked(value.len().checked_sub(1)?)?;
+        if digits.is_empty()
+            || digits.len() > 8
+            || !digits.bytes().all(|byte| byte.is_ascii_digit())
+        {
+            return None;
+        }
+        let amount: u64 = digits.parse().ok()?;
+        match unit {
+            "H" => Some(Duration::from_secs(amount * 3600)),
+            "M" => Some(Duration::from_secs(amount * 60)),
+            "S" => Some(Duration::from_secs(amount)),
+            "m" => Some(Duration::from_millis(amount)),
+            "u" => Some(Duration::from_micros(amount)),
+            "n" => Some(Duration::from_nanos(amount)),
+            _ => None,
+        }
+    };
+    match parse() {
+        Some(timeout) => Ok(Some(timeout)),
+        None => Err(Problem::field(
+            "grpc-timeout",
+            "must be up to eight digits and one of H, M, S, m, u, n",
+        )),
+    }
+}
+
+/// Answers a request with one message.
+pub async fn answer(
+    calls: &Calls,
+    operation: Option<&'static Operation>,
+    request: Request<Body>,
+) -> Result<Response<Bytes>, Problem> {
+    let operation = known(operation)?;
+    let (head, body) = request.into_parts();
+    let patience = asked_timeout(&head.headers).map(Patience::new);
+    let body = read_body("message", frames::HEAD_BYTES + REQUEST_BYTES_MAX, body).await;
+    calls.authenticate(Some(operation))?;
+    refuse_idempotency_key(&head.headers)?;
+    refuse_compression(&head.headers)?;
+    let patience = patience?;
+    let answer = calls.serve(operation, message(body?)?, patience).await?;
+    let mut framed = BytesMut::new();
+    frames::put_bytes(&answer, &mut framed);
+    let mut response = Response::new(framed.freeze());
+    response.headers_mut().insert(CONTENT_TYPE, CONTENT);
+    Ok(response)
+}
+
+pub fn known(operation: Option<&'static Operation>) -> Result<&'static Operation, Problem> {
+    operation.ok_or_else(|| Problem::new(Case::PathNotFound, "there is no such gRPC method"))
+}
+
+pub fn refuse_compression(headers: &HeaderMap) -> Result<(), Problem> {
+    match headers.get("grpc-encoding") {
+        Some(encoding) if encoding != "identity" => {
+            Err(Problem::compressed(Case::FeatureNotActive, "the message"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Takes the message out of a whole body.
+fn message(body: Bytes) -> Result<Bytes, Problem> {
+    let mut frames = Frames::new(REQUEST_BYTES_MAX);
+    frames.push(body);
+    match frames.next_bytes() {
+        Ok(Some(message)) if frames.is_empty() => Ok(message),
+        Ok(_) => Err(Problem::field("message", "must be one whole message")),
+        Err(malformed) => Err(Problem::field(
+            "message",
+            format!("is malformed: {malformed}"),
+        )),
+    }
+}
+
+/// Returns the trailers that end an answer.
+pub fn trailers(status: &Status) -> HeaderMap {
+    let mut trailers = HeaderMap::new();
+    // `add_header` writes the code first, and can fail only if the status has a text that is no valid header.
+    let _ = status.add_header(&mut trailers);
+    trailers
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_timeout_is_read_in_every_unit_and_refused_when_malformed() {
+        let read = |text: &str| {
+            let mut headers = HeaderMap::new();
+            headers.insert("grpc-timeout", text.parse().unwrap());
+            asked_timeout(&headers).ok().flatten()
+        };
+        assert_eq!(read("2H"), Some(Duration::from_secs(7_200)));
+        assert_eq!(read("99999999S"), Some(Duration::from_secs(99_999_999)));
+        assert_eq!(read("1500m"), Some(Duration::from_millis(1_500)));
+        assert_eq!(read("7u"), Some(Duration::from_micros(7)));
+        for malformed in ["", "S", "5", "-5S", "123456789S", "5s", "5 S"] {
+            assert_eq!(read(malformed), None, "{malformed}");
+        }
+        assert_eq!(asked_timeout(&HeaderMap::new()), Ok(None));
+    }
+}

@@ -1,0 +1,262 @@
+//! Checks new tasks, and makes the command that creates them.
+
+use bytes::Bytes;
+use prost::Message;
+use taskstore_api::v1;
+
+use super::unknown_fields::Sent;
+use super::{Arrival, mint, place};
+use crate::error::ApiResult;
+use limits::*;
+use service::level;
+use service::request::Request;
+use state::command::{CreateTasks, Creation, Rejection};
+use state::id::Name;
+use state::task::carried::{self, Carried};
+use state::validate::{Fields, REQUEST, each};
+
+pub fn create(request: v1::CreateRequest, arrival: Arrival) -> ApiResult<Request> {
+    let missing = || REQUEST.invalid("task", "must be given");
+    let task = request.task.ok_or_else(missing)?;
+    let (namespace, queue) = place(&request.namespace, &request.queue)?;
+    let tasks = vec![new_task(REQUEST, task, arrival)?];
+    Ok(create_all(namespace, queue, tasks, arrival))
+}
+
+pub fn create_batch(request: v1::CreateBatchRequest, arrival: Arrival) -> ApiResult<Request> {
+    let (namespace, queue) = place(&request.namespace, &request.queue)?;
+    let tasks = each("tasks", request.tasks, |at, task| {
+        new_task(at, task, arrival)
+    })?;
+    REQUEST.fits(
+        "tasks",
+        tasks.iter().map(Creation::bytes).sum(),
+        BATCH_BYTES_MAX,
+    )?;
+    Ok(create_all(namespace, queue, tasks, arrival))
+}
+
+fn create_all(namespace: Name, queue: Name, tasks: Vec<Creation>, arrival: Arrival) -> Request {
+    let create = CreateTasks {
+        namespace,
+        queue,
+        tasks,
+    };
+    Request::Write(create.at_level(arrival.level))
+}
+
+pub fn labels(at: Fields, labels: &[String]) -> ApiResult<()> {
+    let is_malformed = |label: &String| label.is_empty() || label.contains(',');
+    if labels.iter().any(is_malformed) {
+        let bound = "must have no empty text, and none with a comma";
+        return Err(at.invalid("labels", bound).into());
+    }
+    Ok(())
+}
+
+/// Checks a new task that is within its bounds, and gives it what its caller has left out.
+pub fn new_task(at: Fields, mut task: v1::NewTask, arrival: Arrival) -> ApiResult<Creation> {
+    if task.unique_key.is_empty() && (task.unique_running || task.replace) {
+        return Err(at.invalid("unique_key", "must be given, too").into());
+    }
+    if !task.parent.is_empty() {
+        at.task_id("parent", &task.parent)?;
+        if task.parent == task.id {
+            return Err(at.invalid("parent", "must be another task").into());
+        }
+    }
+    labels(at, &task.labels)?;
+    at.time_ms("start_by_ms", task.start_by_ms, arrival.now_ms)?;
+    if task.start_by_ms != 0 && task.start_by_ms < task.not_before_ms {
+        let bound = "must not be before not_before_ms";
+        return Err(at.invalid("start_by_ms", bound).into());
+    }
+    let mut message = message(&task, arrival.sent.get(at.place()));
+    if task.id.is_empty() {
+        task.id = mint();
+        // The new id is appended to the message, since protobuf takes the last value of a field.
+        let id = v1::NewTask {
+            id: task.id.clone(),
+            ..v1::NewTask::default()
+        };
+        message = [&message[..], &id.encode_to_vec()].concat().into();
+    }
+    at.new_task_id(&task.id)?;
+    at.time_ms("not_before_ms", task.not_before_ms, arrival.now_ms)?;
+    let mut new = Creation::of_message(task, message);
+    if arrival.level < 5 {
+        for_first_levels(&mut new, arrival.level)?;
+    }
+    if let Some(details) = &new.extras.details {
+        let whole = "labels, traceparent and tracestate together";
+        at.fits(whole, details.bytes(), DETAILS_BYTES_MAX)?;
+    }
+    Ok(new)
+}
+
+/// Returns a task's message for the log: the bytes that its caller has sent. Protobuf lets a caller repeat
+/// fields without end, or send a task in parts. Such a task is encoded anew, so that the log gets what was checked.
+fn message(task: &v1::NewTask, sent: Option<&Sent>) -> Bytes {
+    let carried = match sent {
+        None | Some(Sent::Nothing) => return task.encode_to_vec().into(),
+        Some(Sent::Parts(parts)) => Carried::of(parts),
+        Some(Sent::Whole(message)) => {
+            let carried = Carried::of(message);
+            let labels: usize = task.labels.iter().map(String::len).sum();
+            let counted = task.payload.len() + labels + carried.bytes().len();
+            if message.len() <= counted + TASK_MESSAGE_BYTES_BESIDE {
+                return message.clone();
+            }
+            carried
+        }
+    };
+    let encoded = task.encode_to_vec();
+    let typed = carried::typed_fields(&encoded).map(|(_, field)| field);
+    typed.chain([carried.bytes()]).flatten().copied().collect()
+}
+
+/// Fits a task to a store below level 5, whose commands have no details. Details that decide are refused.
+fn for_first_levels(new: &mut Creation, level: u32) -> ApiResult<()> {
+    if new.task.attempts_max == 0 {
+        new.task.attempts_max = level::attempts_default(level);
+    }
+    // Clients add a trace by themselves, which must not cost the task while a store is upgraded.
+    match new.extras.details.take() {
+        Some(details) if !details.deciding().is_empty() => {
+            Err(Rejection::FeatureNotActive { level: 5 }.into())
+        }
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use state::command::Extras;
+
+    use super::*;
+    use crate::handlers::operations::Call;
+    use crate::handlers::tasks::tests::fits;
+
+    const ARRIVAL: Arrival = Arrival {
+        now_ms: 0,
+        level: 1,
+        sent: &[],
+    };
+
+    /// Every text, number and payload of the batch is as large as allowed, and one entry still holds the
+    /// batch.
+    #[test]
+    fn the_largest_batch_of_creates_fits_into_an_entry() {
+        let bytes = BATCH_BYTES_MAX / BATCH_ITEMS_MAX;
+        fits(create_batch(batch(vec![7; bytes], String::new()), ARRIVAL).unwrap());
+        // The number and the length of the field take five bytes.
+        let mut largest = batch(Vec::new(), "s".repeat(bytes - 5));
+        for task in &mut largest.tasks {
+            (task.run_ms_max, task.start_by_ms) = (u64::MAX, NOT_BEFORE_AHEAD_MS_MAX);
+        }
+        let create = |batch| {
+            create_batch(
+                batch,
+                Arrival {
+                    level: 5,
+                    ..ARRIVAL
+                },
+            )
+        };
+        fits(create(largest).unwrap());
+        assert!(create(batch(vec![7; bytes], "s".into())).is_err());
+    }
+
+    #[test]
+    fn a_batch_whose_tasks_repeat_fields_fits_into_an_entry() {
+        let mut batch = batch(Vec::new(), String::new());
+        let payload = Bytes::from(vec![7; BATCH_BYTES_MAX / BATCH_ITEMS_MAX]);
+        batch.tasks.fill(v1::NewTask {
+            payload,
+            priority: 1,
+            ..Default::default()
+        });
+        let priority = v1::NewTask {
+            priority: 1,
+            ..Default::default()
+        };
+        // The payload's number and length take three bytes, and each priority two.
+        for repeats in [(TASK_MESSAGE_BYTES_BESIDE - 5) / 2, 2_000] {
+            let message = [
+                batch.tasks[0].encode_to_vec(),
+                priority.encode_to_vec().repeat(repeats),
+            ];
+            let message = Bytes::from(message.concat());
+            let sent = batch.tasks.iter().map(|_| Sent::Whole(message.clone()));
+            let sent = &sent.collect::<Vec<_>>();
+            fits(
+                create_batch(
+                    batch.clone(),
+                    Arrival {
+                        level: 5,
+                        sent,
+                        ..ARRIVAL
+                    },
+                )
+                .unwrap(),
+            );
+        }
+    }
+
+    fn batch(payload: Vec<u8>, tracestate: String) -> v1::CreateBatchRequest {
+        let kind = "k".repeat(NEW_TASK_KIND_BYTES_MAX);
+        let payload = Bytes::from(payload);
+        let tasks = (0..BATCH_ITEMS_MAX).map(|n| v1::NewTask {
+            id: format!("{n:0width$}", width = TASK_ID_BYTES_MAX),
+            kind: kind.clone(),
+            content_type: kind.clone(),
+            payload: payload.clone(),
+            priority: NEW_TASK_PRIORITY_MAX as u32,
+            not_before_ms: NOT_BEFORE_AHEAD_MS_MAX,
+            lease_ms: NEW_TASK_LEASE_MS_MAX,
+            attempts_max: ATTEMPTS_MAX,
+            unique_key: kind.clone(),
+            unique_running: true,
+            replace: true,
+            group: kind.clone(),
+            parent: "p".repeat(TASK_ID_BYTES_MAX),
+            tracestate: tracestate.clone(),
+            ..Default::default()
+        });
+        v1::CreateBatchRequest {
+            namespace: "n".repeat(NAME_CHARS_MAX),
+            queue: "q".repeat(NAME_CHARS_MAX),
+            tasks: tasks.collect(),
+        }
+    }
+
+    #[test]
+    fn a_store_below_level_5_takes_a_task_without_its_trace_and_refuses_one_with_labels() {
+        let mut task = v1::NewTask {
+            traceparent: "00-1-2-01".into(),
+            ..v1::NewTask::default()
+        };
+        let arrival = Arrival {
+            level: 4,
+            ..ARRIVAL
+        };
+        let new = new_task(REQUEST, task.clone(), arrival).unwrap();
+        assert_eq!(new.extras, Extras::default());
+        task.labels.push("customer=7".into());
+        assert!(new_task(REQUEST, task, arrival).is_err());
+    }
+
+    #[test]
+    fn texts_are_bounded_in_bytes() {
+        let kind = "\u{1f980}".repeat(NEW_TASK_KIND_BYTES_MAX / 4 + 1);
+        let request = v1::CreateRequest {
+            namespace: "n".into(),
+            queue: "q".into(),
+            task: Some(v1::NewTask {
+                kind,
+                ..v1::NewTask::default()
+            }),
+        };
+        assert!(request.ask(ARRIVAL).is_err());
+    }
+}

@@ -1,0 +1,73 @@
+//! The operations, independent of the protocol. A handler validates a protobuf request, converts it to a request for the
+//! service, and converts the service's response back. [`operations`] lists them all, and [`dispatch`] runs one.
+
+mod create;
+pub mod dispatch;
+pub mod operations;
+mod page_token;
+mod queues;
+mod records;
+mod responses;
+mod schedules;
+mod tasks;
+mod unknown_fields;
+
+use uuid::Uuid;
+
+use self::unknown_fields::Sent;
+use crate::error::ApiResult;
+use limits::PAGE_SIZE_DEFAULT;
+use service::request::{Here, Request};
+use state::id::Name;
+use state::validate::REQUEST;
+
+/// Adds to a read how its caller wants it to be answered.
+pub fn read(read: Request, min_revision: Option<u64>, wait_ms: u64) -> Request {
+    if min_revision.is_none() && wait_ms == 0 {
+        return read;
+    }
+    Request::Here(Here::Read {
+        read: Box::new(read),
+        min_revision,
+        wait_ms,
+    })
+}
+
+pub fn page_size(asked: u32) -> u32 {
+    or_default(asked, PAGE_SIZE_DEFAULT as u32)
+}
+
+/// The moment at which a request arrived.
+#[derive(Debug, Clone, Copy)]
+pub struct Arrival<'a> {
+    pub now_ms: u64,
+    /// The feature level of the store, which decides between old and new defaults.
+    pub level: u32,
+    /// The new tasks as they were encoded, by their place in the list of the request. Requests that the member makes
+    /// itself have none.
+    pub sent: &'a [Sent],
+}
+
+pub fn place(namespace: &str, queue: &str) -> ApiResult<(Name, Name)> {
+    Ok((
+        REQUEST.name("namespace", namespace)?,
+        REQUEST.name("queue", queue)?,
+    ))
+}
+
+pub fn mint() -> String {
+    Uuid::now_v7().to_string()
+}
+
+/// Returns the id that a caller has given, or a new one.
+pub fn or_minted(id: String) -> String {
+    if id.is_empty() { mint() } else { id }
+}
+
+fn or_default<T: Default + PartialEq>(value: T, default: T) -> T {
+    if value == T::default() {
+        default
+    } else {
+        value
+    }
+}

@@ -1,0 +1,358 @@
+//! The operations that clients can call, one row each. Both servers, the routes, the metrics and the OpenAPI
+//! document follow from this table and from the `.proto` files.
+//!
+//! A new operation takes a method in the `.proto`, a row here, and what it does: a command of the state with
+//! the feature level at which it starts (`service/level.rs`), or a read of the service.
+
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use http::Method;
+use prost::{Message as _, Name};
+use taskstore_api::{frames, v1};
+
+use super::create;
+use super::dispatch::{Calls, Patience};
+use super::queues;
+use super::records::{self, single};
+use super::responses;
+use super::schedules;
+use super::unknown_fields;
+use super::{Arrival, read, tasks};
+use crate::error::{ApiResult, Problem};
+use crate::protocol::{self, Kind};
+use service::request::{Request, Response};
+use state::access::Right;
+use state::command::Action;
+use state::validate::{Bounded, REQUEST};
+
+/// Rows of the table: `Request -> Answer`, the right that a caller needs, its paths in HTTP, and how it is asked of the
+/// service and answered. A path names fields of the request in braces. `with` names the field that is the body: a message
+/// as JSON, or bytes as they are. Otherwise the body is the whole request, and GET and DELETE have a query
+/// instead.
+macro_rules! operations {
+    ($(
+        $request:ident -> $answer:ident, $right:ident,
+        $($http:ident $path:literal $(with $body:ident)?),+
+        => |$asked:ident, $arrival:tt| $ask:expr;
+    )+) => {
+        /// All rows.
+        pub fn all() -> impl Iterator<Item = &'static Operation> {
+            [$(<v1::$request as Call>::operation(),)+].into_iter()
+        }
+
+        $(impl Call for v1::$request {
+            type Answer = v1::$answer;
+            const RIGHT: Right = Right::$right;
+
+            fn operation() -> &'static Operation {
+                static ROW: LazyLock<Operation> = LazyLock::new(|| {
+                    let routes = vec![$(Route {
+                        method: Method::$http,
+                        path: $path,
+                        body: [$(stringify!($body))?].first().copied(),
+                    }),+];
+                    Operation::new::<v1::$request>(routes)
+                });
+                &ROW
+            }
+
+            fn ask(self, $arrival: Arrival) -> Asked<impl Reply<v1::$answer>> {
+                self.check(REQUEST)?;
+                let $asked = self;
+                Ok($ask)
+            }
+        })+
+    };
+}
+
+operations! {
+    CreateRequest -> CreateResponse, Create,
+        POST "/v1/namespaces/{namespace}/queues/{queue}/tasks" with task
+        => |request, arrival| (create::create(request, arrival)?, responses::create);
+    CreateBatchRequest -> CreateBatchResponse, Create,
+        POST "/v1/namespaces/{namespace}/queues/{queue}/tasks:batch"
+        => |request, arrival| (create::create_batch(request, arrival)?, responses::create_batch);
+    ClaimRequest -> ClaimResponse, Work,
+        POST "/v1/namespaces/{namespace}/tasks:claim",
+        POST "/v1/namespaces/{namespace}/queues/{queues}/tasks:claim"
+        => |request, _| (tasks::claim(request)?, responses::claim);
+    ExtendRequest -> ExtendResponse, Work,
+        POST "/v1/namespaces/{namespace}/tasks/{id}:extend",
+        POST "/v1/namespaces/{namespace}/records/{key}:extend"
+        => |request, _| (tasks::one_change(tasks::extend(REQUEST, request)?), responses::extend);
+    CompleteRequest -> SettleResponse, Work,
+        POST "/v1/namespaces/{namespace}/tasks/{id}:complete"
+        => |request, _| (tasks::one_settle(tasks::complete(REQUEST, request)?), responses::settle);
+    FailRequest -> SettleResponse, Work,
+        POST "/v1/namespaces/{namespace}/tasks/{id}:fail"
+        => |request, _| (tasks::one_settle(tasks::fail(REQUEST, request)?), responses::settle);
+    ReleaseRequest -> SettleResponse, Work,
+        POST "/v1/namespaces/{namespace}/tasks/{id}:release"
+        => |request, _| (tasks::one_change(tasks::release_any(REQUEST, request)?), responses::settle);
+    SettleBatchRequest -> SettleBatchResponse, Work,
+        POST "/v1/namespaces/{namespace}/tasks:settle"
+        => |request, _| (tasks::settle_batch(request)?, responses::settle_batch);
+    RunRequest -> SettleResponse, Manage,
+        POST "/v1/namespaces/{namespace}/tasks/{id}:run"
+        => |request, _| (tasks::act_on_one(&request.namespace, &request.id, Action::Run)?, responses::act_on_one);
+    CancelRequest -> SettleResponse, Manage,
+        POST "/v1/namespaces/{namespace}/tasks/{id}:cancel"
+        => |request, _| (tasks::act_on_one(&request.namespace, &request.id, Action::Cancel)?, responses::act_on_one);
+    DeleteRequest -> SettleResponse, Manage,
+        DELETE "/v1/namespaces/{namespace}/tasks/{id}"
+        => |request, _| (tasks::act_on_one(&request.namespace, &request.id, Action::Delete)?, responses::act_on_one);
+    ActRequest -> ActResponse, Manage,
+        POST "/v1/namespaces/{namespace}/tasks:act"
+        => |request, _| (tasks::act(request)?, responses::act);
+    GetRequest -> Task, Read,
+        GET "/v1/namespaces/{namespace}/tasks/{id}"
+        => |request, _| (tasks::get(request)?, responses::get);
+    ListRequest -> ListResponse, Read,
+        GET "/v1/namespaces/{namespace}/queues/{queue}/tasks"
+        => |request, _| {
+            let min_revision = request.min_revision;
+            let list = tasks::list(request)?;
+            let query = Request::List(list.clone());
+            (read(query, min_revision, 0), move |response| responses::list(response, &list))
+        };
+    QueueStatsRequest -> QueueStatsResponse, Read,
+        GET "/v1/namespaces/{namespace}/queues/{queue}/stats"
+        => |request, _| (tasks::queue_stats(request)?, responses::queue_stats);
+    ListQueuesRequest -> ListQueuesResponse, Read,
+        GET "/v1/namespaces/{namespace}/queues",
+        GET "/v1/queues"
+        => |request, _| {
+            let list = tasks::list_queues(request)?;
+            let filter = list.filter.clone();
+            (Request::ListQueues(list), move |response| responses::list_queues(response, &filter))
+        };
+    ListMembersRequest -> ListMembersResponse, Read,
+        GET "/v1/members"
+        => |_request, _| (Request::ListMembers, responses::list_members);
+    GetQueueRequest -> Queue, Read,
+        GET "/v1/namespaces/{namespace}/queues/{queue}"
+        => |request, _| (queues::get(&request)?, queues::queue);
+    SetQueueRequest -> Queue, Manage,
+        PUT "/v1/namespaces/{namespace}/queues/{queue}" with rules
+        => |request, _| (queues::set(request)?, queues::queue);
+    PauseQueueRequest -> Queue, Manage,
+        POST "/v1/namespaces/{namespace}/queues/{queue}:pause"
+        => |request, _| (queues::pause(&request.namespace, &request.queue, true)?, queues::queue);
+    ResumeQueueRequest -> Queue, Manage,
+        POST "/v1/namespaces/{namespace}/queues/{queue}:resume"
+        => |request, _| (queues::pause(&request.namespace, &request.queue, false)?, queues::queue);
+    DeleteQueueRequest -> Queue, Manage,
+        DELETE "/v1/namespaces/{namespace}/queues/{queue}"
+        => |request, _| (queues::delete(&request)?, queues::queue);
+    GetRecordsRequest -> GetRecordsResponse, Read,
+        POST "/v1/namespaces/{namespace}/records:get"
+        => |request, _| records::get(request)?;
+    ListRecordsRequest -> ListRecordsResponse, Read,
+        GET "/v1/namespaces/{namespace}/records"
+        => |request, _| records::list(request)?;
+    WriteRequest -> WriteResponse, Write,
+        POST "/v1/namespaces/{namespace}/records:write"
+        => |request, arrival| (records::write(request, arrival)?, records::written);
+    ChangesRequest -> ChangesResponse, Read,
+        GET "/v1/namespaces/{namespace}/records:changes",
+        POST "/v1/namespaces/{namespace}/records:changes"
+        => |request, _| records::changes(request)?;
+    GetScheduleRequest -> Schedule, Read,
+        GET "/v1/namespaces/{namespace}/schedules/{name}"
+        => |request, _| schedules::get(request)?;
+    SetScheduleRequest -> Schedule, Manage,
+        PUT "/v1/namespaces/{namespace}/schedules/{name}"
+        => |request, arrival| schedules::set(request, arrival)?;
+    DeleteScheduleRequest -> DeleteScheduleResponse, Manage,
+        DELETE "/v1/namespaces/{namespace}/schedules/{name}"
+        => |request, _| schedules::delete(request)?;
+    RunScheduleRequest -> CreateResponse, Manage,
+        POST "/v1/namespaces/{namespace}/schedules/{name}:run"
+        => |request, _| (schedules::run(request)?, responses::create);
+    ListSchedulesRequest -> ListSchedulesResponse, Read,
+        GET "/v1/namespaces/{namespace}/schedules"
+        => |request, _| schedules::list(request)?;
+    // Single records have methods in HTTP alone.
+    GetRecordRequest -> Record, Read,
+        GET "/v1/namespaces/{namespace}/records/{key}"
+        => |request, _| single::get(request)?;
+    PutRecordRequest -> RecordWritten, Write,
+        PUT "/v1/namespaces/{namespace}/records/{key}" with value
+        => |request, _| single::put(request)?;
+    DeleteRecordRequest -> RecordWritten, Write,
+        DELETE "/v1/namespaces/{namespace}/records/{key}"
+        => |request, _| single::delete(request)?;
+    AcquireRecordRequest -> RecordAcquired, Write,
+        POST "/v1/namespaces/{namespace}/records/{key}:acquire"
+        => |request, _| single::acquire(request)?;
+    ReleaseRecordRequest -> RecordWritten, Write,
+        POST "/v1/namespaces/{namespace}/records/{key}:release"
+        => |request, _| single::release(request)?;
+}
+
+/// A request for the service, with the function that turns the service's response into the answer.
+pub type Asked<F> = Result<(Request, F), Problem>;
+
+/// Turns the service's response into the answer `A`.
+pub trait Reply<A>: FnOnce(Response) -> ApiResult<A> + Send {}
+
+impl<A, F: FnOnce(Response) -> ApiResult<A> + Send> Reply<A> for F {}
+
+/// A request of the protocol.
+pub trait Call: prost::Message + Name + Default + 'static {
+    type Answer: prost::Message + Name;
+    /// The right that a caller needs on the queue or record, if the store has rules. `service/rights.rs` says where a
+    /// part of a request needs another right.
+    const RIGHT: Right;
+
+    /// Returns the row of the table.
+    fn operation() -> &'static Operation;
+
+    fn ask(self, arrival: Arrival) -> Asked<impl Reply<Self::Answer>>;
+}
+
+pub struct Operation {
+    /// The name in metrics and in the OpenAPI document, such as `create_batch`.
+    pub name: String,
+    /// `None` for an operation that only HTTP has.
+    pub grpc: Option<&'static protocol::Method>,
+    pub request: &'static protocol::Message,
+    pub answer: &'static protocol::Message,
+    pub routes: Vec<Route>,
+    /// Makes the call with an encoded request, and encodes the answer.
+    pub serve: Serve,
+}
+
+pub struct Route {
+    pub method: Method,
+    pub path: &'static str,
+    pub body: Option<&'static str>,
+}
+
+/// Where a request has the fields that its path does not name.
+pub enum Content {
+    Query,
+    Json,
+    /// The body is this field, byte by byte, and all others are in the query.
+    Raw(&'static protocol::Field),
+}
+
+impl Route {
+    pub fn content(&self, operation: &Operation) -> Content {
+        if matches!(self.method, Method::GET | Method::DELETE) {
+            return Content::Query;
+        }
+        let field = self.body.and_then(|body| operation.request.field(body));
+        match field.filter(|field| matches!(field.kind, Kind::Bytes { .. })) {
+            Some(field) => Content::Raw(field),
+            None => Content::Json,
+        }
+    }
+}
+
+type Serve = for<'a> fn(&'a Calls, Bytes, Patience) -> BoxFuture<'a, Result<Vec<u8>, Problem>>;
+
+impl Operation {
+    fn new<Q: Call>(routes: Vec<Route>) -> Operation {
+        Operation {
+            name: snake_case(Q::NAME.trim_end_matches("Request")),
+            grpc: protocol::method(Q::NAME),
+            request: protocol::message(Q::NAME),
+            answer: protocol::message(<Q::Answer as Name>::NAME),
+            routes,
+            serve: serve::<Q>,
+        }
+    }
+
+    /// Finds the operation of a gRPC path.
+    pub fn of_grpc(path: &str) -> Option<&'static Operation> {
+        static BY_PATH: LazyLock<HashMap<&str, &Operation>> = LazyLock::new(|| {
+            let paths = all().filter_map(|operation| Some((operation.grpc?.path, operation)));
+            paths.collect()
+        });
+        BY_PATH.get(path).copied()
+    }
+
+    /// Returns whether the operation changes nothing.
+    pub fn is_read(&self) -> bool {
+        self.grpc.is_some_and(|grpc| grpc.is_read)
+            || self.routes.iter().all(|route| route.method == Method::GET)
+    }
+
+    /// Returns what the operation does, for people.
+    pub fn about(&self) -> &str {
+        self.grpc.map_or(self.request.about, |grpc| grpc.about)
+    }
+
+    /// Returns whether the operation changes one thing and has an answer of a few bytes.
+    pub fn is_brief(&self) -> bool {
+        let is_short = |field: &protocol::Field| {
+            let is_long = matches!(field.kind, Kind::Bytes { .. } | Kind::Message(_));
+            !field.is_list && !is_long
+        };
+        !self.is_read() && self.answer.fields.iter().all(is_short)
+    }
+}
+
+fn serve<Q: Call>(
+    calls: &Calls,
+    request: Bytes,
+    patience: Patience,
+) -> BoxFuture<'_, Result<Vec<u8>, Problem>> {
+    Box::pin(async move {
+        let decoded = frames::decode::<Q>(request.clone())
+            .map_err(|malformed| Problem::field("message", format!("is malformed: {malformed}")))?;
+        let operation = Q::operation();
+        let sent = unknown_fields::read(operation.request, &request)?;
+        drop(request);
+        let (answer, carried) = calls.call(decoded, &sent, patience).await?;
+        Ok(unknown_fields::write(
+            operation.answer,
+            answer.encode_to_vec(),
+            &carried,
+        ))
+    })
+}
+
+fn snake_case(name: &str) -> String {
+    let mut out = String::new();
+    for letter in name.chars() {
+        if letter.is_ascii_uppercase() && !out.is_empty() {
+            out.push('_');
+        }
+        out.push(letter.to_ascii_lowercase());
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_row_says_what_else_is_known_of_an_operation() {
+        let of = |holds: fn(&Operation) -> bool| {
+            let names = all().filter(|row| holds(row)).map(|row| row.name.as_str());
+            names.collect::<Vec<_>>()
+        };
+        assert!(of(Operation::is_read).starts_with(&["get", "list", "queue_stats"]));
+        let brief = of(Operation::is_brief);
+        assert!(brief.starts_with(&["create", "extend", "complete", "fail", "release"]));
+        assert!(!brief.contains(&"claim") && !brief.contains(&"settle_batch"));
+        assert!(brief.contains(&"put_record") && brief.contains(&"acquire_record"));
+        let reads = of(Operation::is_read);
+        assert!(reads.contains(&"get_records") && reads.contains(&"changes"));
+        assert!(!reads.contains(&"write"));
+        let batch = Operation::of_grpc("/taskstore.v1.Tasks/CreateBatch").unwrap();
+        assert_eq!(batch.name, "create_batch");
+    }
+    #[test]
+    fn each_method_of_grpc_has_a_row() {
+        for method in protocol::all_methods() {
+            assert!(Operation::of_grpc(method.path).is_some(), "{}", method.path);
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! Converts calls about the rules of queues.
+
+use taskstore_api::v1;
+
+use super::place;
+use super::responses::fitting;
+use crate::error::ApiResult;
+use limits::FINISHED_AGE_MS_MIN;
+use service::request::{Request, Response};
+use state::command::{Command, Outcome, RulesChange, SetRules};
+use state::encoded::Encoded;
+use state::validate::REQUEST;
+
+pub fn get(request: &v1::GetQueueRequest) -> ApiResult<Request> {
+    let (namespace, queue) = place(&request.namespace, &request.queue)?;
+    Ok(Request::GetQueue { namespace, queue })
+}
+
+pub fn set(request: v1::SetQueueRequest) -> ApiResult<Request> {
+    let rules = request.rules.unwrap_or_default();
+    check(&rules)?;
+    let change = RulesChange::Rules(Encoded(rules));
+    self::change(&request.namespace, &request.queue, change)
+}
+
+pub fn pause(namespace: &str, queue: &str, paused: bool) -> ApiResult<Request> {
+    change(namespace, queue, RulesChange::Paused(paused))
+}
+
+pub fn delete(request: &v1::DeleteQueueRequest) -> ApiResult<Request> {
+    let (namespace, queue) = place(&request.namespace, &request.queue)?;
+    Ok(Request::DeleteQueue {
+        namespace,
+        queue,
+        with_tasks: request.with_tasks,
+    })
+}
+
+fn change(namespace: &str, queue: &str, change: RulesChange) -> ApiResult<Request> {
+    let (namespace, queue) = place(namespace, queue)?;
+    Ok(Request::Write(Command::SetRules(SetRules {
+        namespace,
+        queue,
+        change,
+    })))
+}
+
+fn check(rules: &v1::QueueRules) -> ApiResult<()> {
+    if rules.keep_ms != 0 && rules.keep_ms < FINISHED_AGE_MS_MIN {
+        let bound = format!(
+            "must be {FINISHED_AGE_MS_MIN} at least, so that a caller who got no answer still finds the result, and \
+             is {}",
+            rules.keep_ms
+        );
+        return Err(REQUEST.invalid("keep_ms", bound).into());
+    }
+    if rules.starts_per_ms != 0 && rules.starts_max == 0 {
+        let bound = "must be given beside starts_per_ms";
+        return Err(REQUEST.invalid("starts_max", bound).into());
+    }
+    let first_ms = rules.retry_ms_first;
+    if rules.retry_ms_max != 0 && first_ms > rules.retry_ms_max {
+        let bound = format!("must be {} at most, as retry_ms_max is", rules.retry_ms_max);
+        return Err(REQUEST.invalid("retry_ms_first", bound).into());
+    }
+    Ok(())
+}
+
+pub fn queue(response: Response) -> ApiResult<v1::Queue> {
+    fitting!(response,
+        Response::Queue(Encoded(queue)) => queue,
+        Response::Outcome(Outcome::Queue(result)) => result?.0,
+    )
+}

@@ -1,0 +1,327 @@
+//! The calls about records: converts wire messages to requests of the service, and its answers back.
+
+pub mod single;
+
+use std::borrow::Cow;
+
+use taskstore_api::v1;
+
+use crate::error::{ApiResult, Problem};
+use crate::handlers::create;
+use crate::handlers::operations::{Asked, Reply};
+use crate::handlers::page_token;
+use crate::handlers::responses::fitting;
+use crate::handlers::{Arrival, or_minted, page_size, read, tasks};
+use crate::protocol;
+use limits::*;
+use service::request::{ChangesAfter, Here, ListRecords, Records, Request, Response};
+use state::command::{Command, Outcome, Settle};
+use state::id::{Key, Name, Token};
+use state::record::command::{Condition, Effect, Held, Part, Record, Refused, Write, Written};
+use state::record::effects::{CreateTask, ExtendLease, Release, SettleTask};
+use state::task::details::Details;
+use state::validate::{Fields, Invalid, REQUEST, each};
+
+pub fn get(request: v1::GetRecordsRequest) -> Asked<impl Reply<v1::GetRecordsResponse>> {
+    let namespace = REQUEST.name("namespace", &request.namespace)?;
+    let keys = each("keys", &request.keys, |at, key| at.key("", key))?;
+    let get = Request::GetRecords { namespace, keys };
+    Ok((read(get, request.min_revision, 0), |response| {
+        let found = records(response)?;
+        Ok(v1::GetRecordsResponse {
+            records: found.records.into_iter().map(record).collect(),
+            revision: found.revision,
+        })
+    }))
+}
+
+pub fn list(request: v1::ListRecordsRequest) -> Asked<impl Reply<v1::ListRecordsResponse>> {
+    let page_size = page_size(request.page_size);
+    let mut list = ListRecords {
+        namespace: REQUEST.name("namespace", &request.namespace)?,
+        prefix: request.prefix,
+        descending: request.descending,
+        page_size,
+        after: None,
+    };
+    if !request.page_token.is_empty() {
+        list.after = Some(page_token::read_key(&request.page_token, &list)?);
+    }
+    let ask = read(Request::ListRecords(list.clone()), request.min_revision, 0);
+    Ok((ask, move |response| {
+        let page = records(response)?;
+        let last = page.records.last().filter(|_| page.more);
+        let next_page_token = last.map(|last| page_token::write_key(&last.key, &list));
+        Ok(v1::ListRecordsResponse {
+            next_page_token: next_page_token.unwrap_or_default(),
+            records: page.records.into_iter().map(record).collect(),
+            revision: page.revision,
+        })
+    }))
+}
+
+pub fn changes(request: v1::ChangesRequest) -> Asked<impl Reply<v1::ChangesResponse>> {
+    let after_key = match request.after_key.as_str() {
+        "" => None,
+        key => Some(REQUEST.key("after_key", key)?),
+    };
+    let ask = ChangesAfter {
+        namespace: REQUEST.name("namespace", &request.namespace)?,
+        prefix: request.prefix,
+        after_revision: request.after_revision,
+        after_key,
+    };
+    let (wait_ms, by) = (request.wait_ms, None);
+    let changes = Here::Changes { ask, wait_ms, by };
+    Ok((Request::Here(changes), |response| {
+        let found = fitting!(response, Response::Changes(found) => found)?;
+        let changes = found.changes.into_iter().map(|change| v1::Change {
+            record: Some(record(change.record)),
+            removed: change.removed,
+        });
+        Ok(v1::ChangesResponse {
+            changes: changes.collect(),
+            revision: found.revision,
+            more: found.more,
+            last_key: found
+                .last_key
+                .map_or_else(String::new, |key| key.to_string()),
+        })
+    }))
+}
+
+pub fn write(request: v1::WriteRequest, arrival: Arrival) -> ApiResult<Request> {
+    let namespace = REQUEST.name("namespace", &request.namespace)?;
+    let parts = request.conditions.len() + request.effects.len();
+    REQUEST.items("effects", parts, WRITE_PARTS_MAX)?;
+    let conditions = each("conditions", request.conditions, |at, condition| {
+        self::condition(at, condition, &namespace)
+    })?;
+    let effects = each("effects", request.effects, |at, effect| {
+        self::effect(at, effect, &namespace, arrival)
+    })?;
+    let bytes = effects.iter().map(|effect| effect.rule().bytes()).sum();
+    REQUEST.fits("effects", bytes, WRITE_BYTES_MAX)?;
+    Ok(Request::WriteRecords {
+        write: whole(namespace, request.request_id, conditions, effects),
+        wait_ms: request.wait_ms,
+    })
+}
+
+/// Makes a write of its checked parts.
+fn whole(
+    namespace: Name,
+    request_id: String,
+    conditions: Vec<Condition>,
+    effects: Vec<Effect>,
+) -> Write {
+    Write {
+        namespace,
+        request_id: or_minted(request_id),
+        body_hash: body_hash(&conditions, &effects),
+        conditions,
+        effects,
+        waits: false,
+    }
+}
+
+/// Hashes what a write asks for, by which apply knows its copies. New tasks count with their typed fields alone, in the
+/// form of level 4: a copy may have another trace, another encoder, or come after the store was raised.
+fn body_hash(conditions: &[Condition], effects: &[Effect]) -> [u8; 16] {
+    let (mut typed, mut details) = (Vec::new(), Vec::new());
+    for (place, effect) in effects.iter().enumerate() {
+        let Effect::CreateTask(create) = effect else {
+            typed.push(Cow::Borrowed(effect));
+            continue;
+        };
+        typed.push(Cow::Owned(create.clone().at_level(4)));
+        let deciding = create.new.extras.details.as_deref().map(Details::deciding);
+        if let Some(fields) = deciding.filter(|fields| !fields.is_empty()) {
+            details.push((place, fields));
+        }
+    }
+    let mut hasher = blake3::Hasher::new();
+    postcard::to_io(&(conditions, typed), &mut hasher).expect("plain values always encode");
+    for of_one in details {
+        postcard::to_io(&of_one, &mut hasher).expect("plain values always encode");
+    }
+    let hash = hasher.finalize();
+    *hash
+        .as_bytes()
+        .first_chunk()
+        .expect("a BLAKE3 hash has 32 bytes")
+}
+
+/// Returns the error for a message that has none of its fields.
+fn none_of(at: Fields, message: &str) -> Invalid {
+    let fields = protocol::message(message).fields.iter();
+    let names: Vec<&str> = fields.map(|field| field.name).collect();
+    at.invalid("", format!("must have one of {}", names.join(", ")))
+}
+
+fn condition(at: Fields, condition: v1::Condition, namespace: &Name) -> ApiResult<Condition> {
+    use v1::condition::Condition as Asked;
+    match condition.condition {
+        Some(Asked::Record(record)) => Ok(Condition::Record {
+            key: at.key("key", &record.key)?,
+            revision: record.revision,
+        }),
+        Some(Asked::Lease(lease)) => Ok(Condition::Lease(held_in(at, Some(lease), namespace)?)),
+        None => Err(none_of(at, "Condition").into()),
+    }
+}
+
+fn effect(at: Fields, effect: v1::Effect, namespace: &Name, arrival: Arrival) -> ApiResult<Effect> {
+    use v1::effect::Effect as Asked;
+    match effect.effect {
+        Some(Asked::Create(create)) => {
+            let task = create
+                .task
+                .filter(|task| !task.id.is_empty())
+                .ok_or_else(|| at.invalid("id", "must be given"))?;
+            let new = create::new_task(at, task, arrival)?;
+            let queue = at.name("queue", &create.queue)?;
+            Ok(CreateTask { queue, new }.at_level(arrival.level))
+        }
+        Some(Asked::Settle(settle)) => self::settle(at, settle, namespace),
+        Some(on_record) => Ok(Effect::on_record(at, on_record)?),
+        None => Err(none_of(at, "Effect").into()),
+    }
+}
+
+fn settle(at: Fields, mut settle: v1::Settle, namespace: &Name) -> ApiResult<Effect> {
+    use v1::settle::Action;
+    let lease = match &mut settle.action {
+        Some(Action::Complete(request)) => &mut request.lease,
+        Some(Action::Fail(request)) => &mut request.lease,
+        Some(Action::Release(request)) => {
+            let held = held_in(at, request.lease.clone(), namespace)?;
+            if let Held::Record { key, token } = held {
+                return Ok(Effect::Release(Release { key, token }));
+            }
+            &mut request.lease
+        }
+        Some(Action::Extend(request)) => {
+            if !request.progress.is_empty() {
+                let bound = "must be said in a call of its own";
+                return Err(at.invalid("progress", bound).into());
+            }
+            return Ok(Effect::Extend(ExtendLease {
+                held: held_in(at, request.lease.take(), namespace)?,
+                lease_ms: request.lease_ms,
+            }));
+        }
+        None => &mut None,
+    };
+    in_namespace(at, lease, namespace)?;
+    let Settle { lease, action } = tasks::settle(at, settle)?;
+    Ok(Effect::Settle(SettleTask {
+        id: lease.id,
+        token: lease.token,
+        action,
+    }))
+}
+
+/// A lease in a write need not name the namespace again.
+fn in_namespace(at: Fields, lease: &mut Option<v1::Lease>, namespace: &Name) -> ApiResult<()> {
+    match lease {
+        Some(lease) if lease.namespace.is_empty() => {
+            lease.namespace = namespace.as_str().to_owned();
+            Ok(())
+        }
+        Some(lease) if lease.namespace != namespace.as_str() => {
+            let bound = "must be the namespace of the write";
+            Err(at.invalid("namespace", bound).into())
+        }
+        _ => Ok(()),
+    }
+}
+
+fn held_in(at: Fields, mut lease: Option<v1::Lease>, namespace: &Name) -> ApiResult<Held> {
+    in_namespace(at, &mut lease, namespace)?;
+    held(at, lease).map(|(_, held)| held)
+}
+
+/// Checks a lease that may be one of a task or of a record. Returns its namespace, too.
+pub fn held(at: Fields, lease: Option<v1::Lease>) -> ApiResult<(Name, Held)> {
+    let Some(of_record) = lease.as_ref().filter(|lease| !lease.key.is_empty()) else {
+        let lease = tasks::lease(at, lease)?;
+        let (id, token) = (lease.id, lease.token);
+        return Ok((lease.namespace, Held::Task { id, token }));
+    };
+    if !of_record.id.is_empty() {
+        return Err(at.invalid("key", "must not be given beside an id").into());
+    }
+    if of_record.lease_token == 0 {
+        let bound = "must be the token of the lease";
+        return Err(at.invalid("lease_token", bound).into());
+    }
+    let namespace = at.name("namespace", &of_record.namespace)?;
+    let key = at.key("key", &of_record.key)?;
+    let token = Token(of_record.lease_token);
+    Ok((namespace, Held::Record { key, token }))
+}
+
+/// Returns the command that extends the lease on a record.
+pub fn extend(namespace: Name, held: Held, lease_ms: u64) -> Command {
+    let effect = Effect::Extend(ExtendLease { held, lease_ms });
+    Command::Write(whole(namespace, String::new(), Vec::new(), vec![effect]))
+}
+
+/// Returns the command that ends the lease on a record. A retry gets the same answer, because the request id
+/// follows from the lease.
+pub fn release(namespace: Name, key: Key, token: Token) -> Command {
+    let of_key = blake3::hash(key.as_str().as_bytes()).to_hex();
+    let request_id = format!("release-{}-{}", token.0, &of_key[..32]);
+    let effect = Effect::Release(Release { key, token });
+    Command::Write(whole(namespace, request_id, Vec::new(), vec![effect]))
+}
+
+fn records(response: Response) -> ApiResult<Records> {
+    fitting!(response, Response::Records(records) => records)
+}
+
+fn outcome(response: Response) -> ApiResult<Result<Written, Refused>> {
+    fitting!(response,
+        Response::Outcome(Outcome::Written(written)) => written,
+        Response::Acquired { written, .. } => Ok(written),
+    )
+}
+
+pub fn written(response: Response) -> ApiResult<v1::WriteResponse> {
+    let written = outcome(response)?.map_err(|refused| {
+        let problem = Problem::from(refused.why);
+        match refused.at {
+            None => problem,
+            Some(at) => {
+                let at = match at {
+                    Part::Condition(index) => format!("conditions[{index}]"),
+                    Part::Effect(index) => format!("effects[{index}]"),
+                };
+                Problem {
+                    detail: format!("{at}: {}", problem.detail),
+                    ..problem
+                }
+                .fact("field", at)
+            }
+        }
+    })?;
+    Ok(v1::WriteResponse {
+        done: written.done,
+        revision: written.revision,
+        added: written.added,
+        found: written.found.into_iter().map(record).collect(),
+    })
+}
+
+fn record(record: Record) -> v1::Record {
+    v1::Record {
+        key: record.key.to_string(),
+        value: record.value,
+        revision: record.revision,
+        expires_ms: record.expires_ms,
+        holder: record.holder,
+        lease_token: record.lease_token,
+        lease_ms: record.lease_ms,
+    }
+}

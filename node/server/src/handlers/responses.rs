@@ -1,0 +1,231 @@
+//! Converts the service's answers to wire messages, for both protocols.
+
+use std::fmt;
+
+use taskstore_api::v1;
+
+use super::page_token;
+use crate::error::{ApiResult, Case, Problem};
+use service::request::{List, MemberView, Response};
+use state::command::{Created, Outcome, Rejection, Settled};
+use state::encoded::Encoded;
+use state::task::queues::QueueFilter;
+
+/// Takes out of a response what answers the request.
+macro_rules! fitting {
+    ($response:expr, $($part:pat => $taken:expr),+ $(,)?) => {
+        match $response {
+            $($part => Ok($taken),)+
+            other => Err($crate::handlers::responses::misfit(&other)),
+        }
+    };
+}
+pub(crate) use fitting;
+
+/// Logs and returns the error for an answer that does not fit the request.
+pub fn misfit(answer: &impl fmt::Debug) -> Problem {
+    tracing::error!(?answer, "the service's answer does not fit the request");
+    Problem::new(
+        Case::Internal,
+        "the store's answer does not fit the request",
+    )
+}
+
+fn one<T>(results: Vec<T>) -> ApiResult<T> {
+    let mut results = results.into_iter();
+    match (results.next(), results.next()) {
+        (Some(result), None) => Ok(result),
+        _ => Err(Problem::new(
+            Case::Internal,
+            "the store returned a wrong number of results",
+        )),
+    }
+}
+
+fn create_response(created: Created) -> v1::CreateResponse {
+    v1::CreateResponse {
+        id: created.id.to_string(),
+        revision: created.revision,
+        existed: created.existed,
+    }
+}
+
+fn created(response: Response) -> ApiResult<Vec<Result<Created, Rejection>>> {
+    fitting!(response, Response::Outcome(Outcome::Created(results)) => results)
+}
+
+pub fn create(response: Response) -> ApiResult<v1::CreateResponse> {
+    Ok(create_response(one(created(response)?)??))
+}
+
+pub fn create_batch(response: Response) -> ApiResult<v1::CreateBatchResponse> {
+    use v1::create_result::Result as Item;
+    let results = created(response)?.into_iter().map(|result| {
+        let item = match result {
+            Ok(created) => Item::Created(create_response(created)),
+            Err(rejection) => Item::Error(Problem::from(rejection).into_item()),
+        };
+        v1::CreateResult { result: Some(item) }
+    });
+    Ok(v1::CreateBatchResponse {
+        results: results.collect(),
+    })
+}
+
+fn settle_response(settled: Settled) -> v1::SettleResponse {
+    v1::SettleResponse {
+        state: v1::TaskState::from(settled.state).into(),
+        revision: settled.revision,
+    }
+}
+
+/// Answers with the state of a task, or with the end of the lease on a record.
+pub fn settle(response: Response) -> ApiResult<v1::SettleResponse> {
+    use v1::settle_result::Result as Item;
+    fitting!(one_change(response)?, Item::Settled(settled) => settled)
+}
+
+pub fn extend(response: Response) -> ApiResult<v1::ExtendResponse> {
+    use v1::settle_result::Result as Item;
+    fitting!(one_change(response)?, Item::Extended(extended) => extended)
+}
+
+fn one_change(response: Response) -> ApiResult<v1::settle_result::Result> {
+    changed(fitting!(response,
+        Response::Outcomes(outcomes) => one(outcomes)?,
+        Response::Outcome(outcome) => outcome,
+    )?)
+}
+
+/// Converts the outcome of a single change of a lease.
+fn changed(outcome: Outcome) -> ApiResult<v1::settle_result::Result> {
+    use v1::settle_result::Result as Item;
+    match outcome {
+        Outcome::Settled(results) => Ok(Item::Settled(settle_response(one(results)??))),
+        Outcome::Extended(result) => Ok(Item::Extended(v1::ExtendResponse { lease_ms: result? })),
+        Outcome::Written(result) => {
+            let written = result.map_err(|refused| refused.why)?;
+            Ok(Item::Settled(v1::SettleResponse {
+                state: v1::TaskState::Unspecified.into(),
+                revision: written.revision,
+            }))
+        }
+        other => Err(misfit(&other)),
+    }
+}
+
+pub fn settle_batch(response: Response) -> ApiResult<v1::SettleBatchResponse> {
+    use v1::settle_result::Result as Item;
+    let outcomes: Vec<Outcome> = fitting!(response,
+        Response::Outcomes(outcomes) => outcomes,
+        Response::Outcome(Outcome::Settled(results)) => {
+            let each = results.into_iter();
+            each.map(|result| Outcome::Settled(vec![result])).collect()
+        },
+    )?;
+    let results = outcomes.into_iter().map(|outcome| {
+        let item = changed(outcome).unwrap_or_else(|problem| Item::Error(problem.into_item()));
+        v1::SettleResult { result: Some(item) }
+    });
+    Ok(v1::SettleBatchResponse {
+        results: results.collect(),
+    })
+}
+
+pub fn act_on_one(response: Response) -> ApiResult<v1::SettleResponse> {
+    let results = fitting!(response, Response::Outcome(Outcome::Acted(results)) => results)?;
+    Ok(settle_response(one(results)??))
+}
+
+pub fn act(response: Response) -> ApiResult<v1::ActResponse> {
+    use v1::act_result::Result as Item;
+    let of_one = |result: Result<Settled, Rejection>| {
+        let item = match result {
+            Ok(done) => Item::Done(settle_response(done)),
+            Err(rejection) => Item::Error(Problem::from(rejection).into_item()),
+        };
+        v1::ActResult { result: Some(item) }
+    };
+    fitting!(response,
+        Response::Outcome(Outcome::ActedOnAll { tasks, next_after_seq }) => v1::ActResponse {
+            tasks,
+            more: next_after_seq > 0,
+            ..Default::default()
+        },
+        Response::Outcome(Outcome::Acted(results)) => v1::ActResponse {
+            results: results.into_iter().map(of_one).collect(),
+            ..Default::default()
+        },
+    )
+}
+
+pub fn claim(response: Response) -> ApiResult<v1::ClaimResponse> {
+    let tasks = fitting!(response, Response::Claimed(tasks) => tasks)?;
+    let tasks = tasks.into_iter().map(|claimed| v1::ClaimedTask {
+        task: Some(claimed.task.task),
+        lease_token: claimed.token.0,
+        lease_ms: claimed.lease_ms,
+    });
+    Ok(v1::ClaimResponse {
+        tasks: tasks.collect(),
+    })
+}
+
+pub fn get(response: Response) -> ApiResult<v1::Task> {
+    fitting!(response, Response::Task(shown) => shown.task)
+}
+
+pub fn list(response: Response, list: &List) -> ApiResult<v1::ListResponse> {
+    let page = fitting!(response, Response::Page(page) => page)?;
+    let next_page_token = match page.next_after_seq {
+        0 => String::new(),
+        after_seq => page_token::write(after_seq, list),
+    };
+    Ok(v1::ListResponse {
+        tasks: page.tasks.into_iter().map(|shown| shown.task).collect(),
+        next_page_token,
+        revision: page.revision,
+    })
+}
+
+pub fn queue_stats(response: Response) -> ApiResult<v1::QueueStatsResponse> {
+    fitting!(response, Response::Queue(Encoded(queue)) => queue.stats.unwrap_or_default())
+}
+
+pub fn list_queues(response: Response, filter: &QueueFilter) -> ApiResult<v1::ListQueuesResponse> {
+    let (queues, next) = fitting!(response, Response::Queues(queues, next) => (queues, next))?;
+    let next = next.map(|next| page_token::write_place(&next, filter));
+    Ok(v1::ListQueuesResponse {
+        queues: queues.into_iter().map(|queue| queue.0).collect(),
+        next_page_token: next.unwrap_or_default(),
+    })
+}
+
+pub fn list_members(response: Response) -> ApiResult<v1::ListMembersResponse> {
+    let members = fitting!(response, Response::Members(members) => members)?;
+    Ok(v1::ListMembersResponse {
+        members: members.into_iter().map(member).collect(),
+    })
+}
+
+fn member(view: MemberView) -> v1::ListedMember {
+    let named = v1::ListedMember {
+        id: view.id,
+        name: view.name,
+        votes: view.is_voter,
+        ..v1::ListedMember::default()
+    };
+    match view.said {
+        None => named,
+        Some(said) => v1::ListedMember {
+            answers: true,
+            leads: said.leads,
+            ready: said.ready,
+            disk_high_water: said.disk_high_water,
+            version: said.version,
+            applied_index: said.applied_index,
+            backup_ms: said.backup_ms,
+            ..named
+        },
+    }
+}

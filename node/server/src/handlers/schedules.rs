@@ -1,0 +1,159 @@
+//! The calls about schedules: converts wire messages to requests of the service, and its answers back.
+
+use prost::Message;
+use taskstore_api::v1;
+
+use super::create;
+use super::operations::{Asked, Reply};
+use super::page_token;
+use super::responses::fitting;
+use super::{Arrival, or_minted, page_size};
+use crate::error::{ApiResult, Case, Problem};
+use limits::*;
+use service::request::{ListSchedules, Request, Response, Schedules};
+use service::schedules::next_tick::next_tick;
+use state::clocks::WallTime;
+use state::command::{Command, Outcome, Rejection};
+use state::id::Name;
+use state::schedule::command::{Change, Set};
+use state::schedule::row::ScheduleRow;
+use state::validate::{Bounded, REQUEST};
+
+/// Asks for the list that begins at the name of the schedule. The first item is the schedule, if there is one.
+pub fn get(request: v1::GetScheduleRequest) -> Asked<impl Reply<v1::Schedule>> {
+    let (namespace, name) = names(&request.namespace, &request.name)?;
+    let list = ListSchedules {
+        namespace,
+        from: name.to_string(),
+        page_size: 1,
+    };
+    Ok((Request::ListSchedules(list), move |response| {
+        match page(response)?
+            .schedules
+            .first()
+            .filter(|row| row.name == name)
+        {
+            Some(row) => Ok(shown(&request.namespace, row)),
+            None => Err(Rejection::ScheduleNotFound { name }.into()),
+        }
+    }))
+}
+
+pub fn list(request: v1::ListSchedulesRequest) -> Asked<impl Reply<v1::ListSchedulesResponse>> {
+    let page_size = page_size(request.page_size);
+    let namespace = REQUEST.name("namespace", &request.namespace)?;
+    let list = ListSchedules {
+        from: match request.page_token.as_str() {
+            "" => String::new(),
+            token => page_token::read_name(token, &namespace)?,
+        },
+        namespace: namespace.clone(),
+        page_size,
+    };
+    Ok((Request::ListSchedules(list), move |response| {
+        let Schedules { schedules, next } = page(response)?;
+        let schedules = schedules.iter().map(|row| shown(namespace.as_str(), row));
+        let next = next.map(|next| page_token::write_name(&next, &namespace));
+        Ok(v1::ListSchedulesResponse {
+            schedules: schedules.collect(),
+            next_page_token: next.unwrap_or_default(),
+        })
+    }))
+}
+
+pub fn delete(request: v1::DeleteScheduleRequest) -> Asked<impl Reply<v1::DeleteScheduleResponse>> {
+    let (namespace, name) = names(&request.namespace, &request.name)?;
+    Ok((change(Change::Delete { namespace, name }), |response| {
+        let deleted = changed(response)?.is_some();
+        Ok(v1::DeleteScheduleResponse { deleted })
+    }))
+}
+
+pub fn run(request: v1::RunScheduleRequest) -> ApiResult<Request> {
+    let (namespace, name) = names(&request.namespace, &request.name)?;
+    Ok(Request::RunSchedule {
+        namespace,
+        name,
+        id: REQUEST.new_task_id(&or_minted(request.id))?,
+    })
+}
+
+pub fn set(request: v1::SetScheduleRequest, arrival: Arrival) -> Asked<impl Reply<v1::Schedule>> {
+    let (namespace, name) = names(&request.namespace, &request.name)?;
+    REQUEST.name("queue", &request.queue)?;
+    let task = request.task.unwrap_or_default();
+    check_template(&task, arrival)?;
+    let schedule = v1::Schedule {
+        queue: request.queue,
+        cron: request.cron,
+        time_zone: request.time_zone,
+        every_ms: request.every_ms,
+        task: Some(task),
+        paused: request.paused,
+        ..Default::default()
+    };
+    next_tick(&schedule, arrival.now_ms, arrival.now_ms)?;
+    let set = Set {
+        namespace,
+        name,
+        definition: schedule.encode_to_vec().into(),
+        next_ms: 0,
+    };
+    Ok((change(Change::Set(set)), move |response| {
+        let missing = || Problem::new(Case::Internal, "the store has set no schedule");
+        let row = changed(response)?.ok_or_else(missing)?;
+        Ok(shown(&request.namespace, &row))
+    }))
+}
+
+fn check_template(task: &v1::NewTask, arrival: Arrival) -> ApiResult<()> {
+    for (field, is_empty) in [
+        ("id", task.id.is_empty()),
+        ("not_before_ms", task.not_before_ms == 0),
+        ("start_by_ms", task.start_by_ms == 0),
+        ("parent", task.parent.is_empty()),
+    ] {
+        if !is_empty {
+            let bound = "must not be given: each tick has its own task";
+            return Err(REQUEST.invalid(field, bound).into());
+        }
+    }
+    let payload_bytes = task.payload.len();
+    REQUEST.fits("payload", payload_bytes, SCHEDULE_PAYLOAD_BYTES_MAX)?;
+    task.check(REQUEST)?;
+    create::new_task(REQUEST, task.clone(), arrival).map(drop)
+}
+
+fn names(namespace: &str, name: &str) -> ApiResult<(Name, Name)> {
+    Ok((
+        REQUEST.name("namespace", namespace)?,
+        REQUEST.name("name", name)?,
+    ))
+}
+
+fn change(change: Change) -> Request {
+    Request::Write(Command::Schedule(change))
+}
+
+fn page(response: Response) -> ApiResult<Schedules> {
+    fitting!(response, Response::Schedules(page) => page)
+}
+
+fn changed(response: Response) -> ApiResult<Option<ScheduleRow>> {
+    fitting!(response, Response::Outcome(Outcome::Schedule(row)) => row?)
+}
+
+fn shown(namespace: &str, row: &ScheduleRow) -> v1::Schedule {
+    let last_id = match row.last_ms {
+        WallTime::NONE => String::new(),
+        last_ms => row.task_id(last_ms).to_string(),
+    };
+    v1::Schedule {
+        namespace: namespace.to_owned(),
+        name: row.name.to_string(),
+        next_ms: row.next_ms.0,
+        last_ms: row.last_ms.0,
+        last_id,
+        ..v1::Schedule::decode(&row.definition[..]).unwrap_or_default()
+    }
+}

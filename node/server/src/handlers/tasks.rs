@@ -1,0 +1,346 @@
+//! Converts wire messages to requests of the service. Their bounds are checked already; names, ids and the rules between
+//! fields are checked here, once for both protocols. Ids that the caller left out are created here, before anything is
+//! forwarded, so that a retry uses the same ids.
+
+use taskstore_api::v1;
+
+use super::create;
+use super::page_token;
+use super::records;
+use super::{or_default, or_minted, page_size, place, read};
+use crate::error::ApiResult;
+use limits::*;
+use service::request::{List, ListQueues, Request};
+use state::command::{
+    Act, Action, Claim, Command, Extend, Filter, Lease, Selection, Settle, SettleAction, Target,
+    TaskState,
+};
+use state::id::Token;
+use state::record::command::Held;
+use state::task::failure;
+use state::task::queues::{QueueFilter, QueuePlace};
+use state::validate::{Bounded, Fields, REQUEST, each, shortened};
+
+pub fn claim(request: v1::ClaimRequest) -> ApiResult<Request> {
+    let namespace = REQUEST.name("namespace", &request.namespace)?;
+    let claim = Claim {
+        namespace,
+        queues: each("queues", &request.queues, |at, queue| at.name("", queue))?,
+        tasks_max: or_default(request.tasks_max, 1),
+        bytes_max: or_default(request.bytes_max, CLAIM_BYTES_MAX),
+        lease_ms: request.lease_ms,
+        claim_id: or_minted(request.claim_id),
+        worker: request.worker,
+    };
+    let wait_ms = request.wait_ms;
+    Ok(Request::Claim { claim, wait_ms })
+}
+
+pub fn extend(at: Fields, request: v1::ExtendRequest) -> ApiResult<Command> {
+    let lease_ms = request.lease_ms;
+    match records::held(at, request.lease)? {
+        (namespace, Held::Task { id, token }) => {
+            let lease = Lease {
+                namespace,
+                id,
+                token,
+            };
+            let extend = Extend { lease, lease_ms };
+            Ok(match request.progress.is_empty() {
+                true => Command::Extend(extend),
+                false => Command::Report(extend, request.progress),
+            })
+        }
+        _ if !request.progress.is_empty() => {
+            let bound = "must be empty for the lease of a record";
+            Err(at.invalid("progress", bound).into())
+        }
+        (namespace, held) => Ok(records::extend(namespace, held, lease_ms)),
+    }
+}
+
+/// Returns the request for a single change of a lease. Only a change of a record needs the newer form.
+pub fn one_change(command: Command) -> Request {
+    match command {
+        Command::Write(_) => Request::WriteEach(vec![command]),
+        command => Request::Write(command),
+    }
+}
+
+/// Checks one item of a batch of settles.
+pub fn settle(at: Fields, settle: v1::Settle) -> ApiResult<Settle> {
+    use v1::settle::Action;
+    match settle.action {
+        Some(Action::Complete(request)) => complete(at, request),
+        Some(Action::Fail(request)) => fail(at, request),
+        Some(Action::Release(request)) => release(at, request),
+        Some(Action::Extend(_)) | None => {
+            let bound = "must be complete, fail, release or extend";
+            Err(at.invalid("action", bound).into())
+        }
+    }
+}
+
+pub fn complete(at: Fields, request: v1::CompleteRequest) -> ApiResult<Settle> {
+    let lease = lease(at, request.lease)?;
+    let result = request.result;
+    Ok(Settle {
+        lease,
+        action: SettleAction::Complete { result },
+    })
+}
+
+pub fn fail(at: Fields, request: v1::FailRequest) -> ApiResult<Settle> {
+    let lease = lease(at, request.lease)?;
+    let error = request.error.trim_start_matches(failure::MARK);
+    let action = SettleAction::Fail {
+        error: shortened(error.to_owned(), ERROR_BYTES_MAX),
+        retry_after_ms: request.retry_after_ms,
+        discard: request.discard,
+    };
+    Ok(Settle { lease, action })
+}
+
+pub fn release(at: Fields, request: v1::ReleaseRequest) -> ApiResult<Settle> {
+    Ok(Settle {
+        lease: lease(at, request.lease)?,
+        action: match request.delay_ms {
+            0 => SettleAction::Release,
+            delay_ms => SettleAction::ReleaseLater { delay_ms },
+        },
+    })
+}
+
+/// Checks the release of a task or of a record.
+pub fn release_any(at: Fields, request: v1::ReleaseRequest) -> ApiResult<Command> {
+    match records::held(at, request.lease.clone())? {
+        (namespace, Held::Record { key, token }) => Ok(records::release(namespace, key, token)),
+        _ => Ok(Command::Settle(vec![release(at, request)?])),
+    }
+}
+
+pub fn settle_batch(request: v1::SettleBatchRequest) -> ApiResult<Request> {
+    use v1::settle::Action;
+    let changes = each("settles", request.settles, |at, item| match item.action {
+        Some(Action::Extend(request)) => extend(at, request),
+        Some(Action::Release(request)) => release_any(at, request),
+        _ => Ok(Command::Settle(vec![settle(at, item)?])),
+    })?;
+    let settles = changes.iter().filter_map(|change| match change {
+        Command::Settle(settles) => Some(settles),
+        _ => None,
+    });
+    let bytes = settles
+        .clone()
+        .flatten()
+        .map(|settle| settle.action.bytes());
+    REQUEST.fits("settles", bytes.sum(), BATCH_BYTES_MAX)?;
+    if settles.clone().count() < changes.len() {
+        return Ok(Request::WriteEach(changes));
+    }
+    let settles = settles.flatten().cloned().collect();
+    Ok(Request::Write(Command::Settle(settles)))
+}
+
+pub fn act_on_one(namespace: &str, id: &str, action: Action) -> ApiResult<Request> {
+    let id = REQUEST.task_id("id", id)?;
+    act_on(namespace, Target::Ids(vec![id]), action)
+}
+
+pub fn act(request: v1::ActRequest) -> ApiResult<Request> {
+    let action = match v1::Action::try_from(request.action) {
+        Ok(v1::Action::Run) => Action::Run,
+        Ok(v1::Action::Cancel) => Action::Cancel,
+        Ok(v1::Action::Delete) => Action::Delete,
+        Ok(v1::Action::Unspecified) | Err(_) => {
+            let bound = "must be RUN, CANCEL or DELETE";
+            return Err(REQUEST.invalid("action", bound).into());
+        }
+    };
+    let target = match request.filter {
+        Some(_) if !request.ids.is_empty() => {
+            let bound = "must be empty beside a filter";
+            return Err(REQUEST.invalid("ids", bound).into());
+        }
+        Some(filter) => self::filter(filter, action)?,
+        None if request.ids.is_empty() => {
+            return Err(REQUEST.invalid("ids", "must not be empty").into());
+        }
+        None => Target::Ids(each("ids", &request.ids, |at, id| at.task_id("", id))?),
+    };
+    act_on(&request.namespace, target, action)
+}
+
+/// To run all tasks means those that were discarded: to bring every task forward cannot be undone.
+fn filter(filter: v1::Filter, action: Action) -> ApiResult<Target> {
+    let at = Fields::Member("filter");
+    filter.check(at)?;
+    let mut selection = selection(at, &filter.states, filter.labels)?;
+    if selection.states.is_empty() && action == Action::Run {
+        selection.states = vec![TaskState::Discarded];
+    }
+    Ok(Target::Filter(Filter {
+        queue: at.name("queue", &filter.queue)?,
+        selection,
+        kind: filter.kind,
+        // For the state, a task that is not finished has finished at 0.
+        finished_from_ms: match filter.finished_before_ms {
+            0 => filter.finished_from_ms,
+            _ => filter.finished_from_ms.max(1),
+        },
+        finished_before_ms: filter.finished_before_ms,
+        after_seq: 0,
+    }))
+}
+
+fn act_on(namespace: &str, target: Target, action: Action) -> ApiResult<Request> {
+    Ok(Request::Write(Command::Act(Act {
+        namespace: REQUEST.name("namespace", namespace)?,
+        target,
+        action,
+    })))
+}
+
+pub fn one_settle(settle: Settle) -> Request {
+    Request::Write(Command::Settle(vec![settle]))
+}
+
+/// Checks the lease on a task.
+pub fn lease(at: Fields, lease: Option<v1::Lease>) -> ApiResult<Lease> {
+    let lease = lease.ok_or_else(|| at.invalid("lease", "must be given"))?;
+    if !lease.key.is_empty() {
+        return Err(at.invalid("key", "names no task").into());
+    }
+    if lease.lease_token == 0 {
+        let bound = "must be the lease token of a claim";
+        return Err(at.invalid("lease_token", bound).into());
+    }
+    Ok(Lease {
+        namespace: at.name("namespace", &lease.namespace)?,
+        id: at.task_id("id", &lease.id)?,
+        token: Token(lease.lease_token),
+    })
+}
+
+pub fn get(request: v1::GetRequest) -> ApiResult<Request> {
+    let get = Request::Get {
+        namespace: REQUEST.name("namespace", &request.namespace)?,
+        id: REQUEST.task_id("id", &request.id)?,
+        with_payload: view(request.view)? == v1::View::Full,
+    };
+    Ok(read(get, request.min_revision, request.wait_ms))
+}
+
+pub fn list(request: v1::ListRequest) -> ApiResult<List> {
+    let (namespace, queue) = place(&request.namespace, &request.queue)?;
+    let selection = selection(REQUEST, &request.states, request.labels)?;
+    let mut list = List {
+        namespace,
+        queue,
+        selection,
+        page_size: page_size(request.page_size),
+        after_seq: 0,
+        with_payload: view(request.view)? == v1::View::Full,
+    };
+    if !request.page_token.is_empty() {
+        list.after_seq = page_token::read(&request.page_token, &list)?;
+    }
+    Ok(list)
+}
+
+pub fn queue_stats(request: v1::QueueStatsRequest) -> ApiResult<Request> {
+    let (namespace, queue) = place(&request.namespace, &request.queue)?;
+    let stats = Request::QueueStats { namespace, queue };
+    Ok(read(stats, request.min_revision, 0))
+}
+
+pub fn list_queues(request: v1::ListQueuesRequest) -> ApiResult<ListQueues> {
+    let namespace = match request.namespace.as_str() {
+        "" => None,
+        namespace => Some(REQUEST.name("namespace", namespace)?),
+    };
+    let filter = QueueFilter {
+        namespace,
+        prefix: request.prefix,
+    };
+    let from = match request.page_token.as_str() {
+        "" => QueuePlace::default(),
+        token => page_token::read_place(token, &filter)?,
+    };
+    Ok(ListQueues {
+        filter,
+        from,
+        page_size: page_size(request.page_size),
+        with_recent: request.recent,
+    })
+}
+
+pub fn view(view: i32) -> ApiResult<v1::View> {
+    match v1::View::try_from(view) {
+        Ok(v1::View::Unspecified) => Ok(v1::View::Basic),
+        Ok(view) => Ok(view),
+        Err(_) => {
+            let bound = format!("must be BASIC or FULL, and is number {view}");
+            Err(REQUEST.invalid("view", bound).into())
+        }
+    }
+}
+
+fn selection(at: Fields, states: &[i32], labels: Vec<String>) -> ApiResult<Selection> {
+    create::labels(at, &labels)?;
+    if states.len() > TaskState::ALL.len() {
+        let bound = "must name each state once at most";
+        return Err(REQUEST.invalid("states", bound).into());
+    }
+    let checked = each("states", states, |at, number| {
+        let mut all = TaskState::ALL.into_iter();
+        let state = all.find(|state| v1::TaskState::from(*state) as i32 == *number);
+        state.ok_or_else(|| {
+            let bound = format!("must be a state of a task, and is number {number}");
+            at.invalid("", bound)
+        })
+    });
+    let states = checked?;
+    Ok(Selection { states, labels })
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+    use state::command::Entry;
+    use storage::codec::{entry_bytes, log_id};
+    use storage::types;
+
+    #[test]
+    fn the_largest_batch_of_settles_fits_into_an_entry() {
+        let settles = (0..BATCH_ITEMS_MAX).map(|n| v1::Settle {
+            action: Some(v1::settle::Action::Fail(v1::FailRequest {
+                lease: Some(v1::Lease {
+                    namespace: "n".repeat(NAME_CHARS_MAX),
+                    id: format!("{n:0width$}", width = TASK_ID_BYTES_MAX),
+                    lease_token: u64::MAX,
+                    ..Default::default()
+                }),
+                error: "e".repeat(BATCH_BYTES_MAX / BATCH_ITEMS_MAX),
+                retry_after_ms: Some(NOT_BEFORE_AHEAD_MS_MAX),
+                discard: true,
+            })),
+        });
+        let settles = settles.collect();
+        fits(settle_batch(v1::SettleBatchRequest { settles }).unwrap());
+    }
+
+    pub fn fits(request: Request) {
+        let Request::Write(command) = request else {
+            panic!("a batch is a write");
+        };
+        let command = command.encode();
+        assert!(command.len() <= COMMAND_BYTES_MAX, "{}", command.len());
+        let whole = Entry::assemble(u64::MAX, u64::MAX, &[command]);
+        let entry = types::Entry {
+            log_id: log_id(u64::MAX, u64::MAX),
+            payload: openraft::EntryPayload::Normal(types::EntryBytes(whole.into())),
+        };
+        assert!(entry_bytes(&entry) <= ENTRY_BYTES_MAX);
+    }
+}

@@ -1,0 +1,164 @@
+//! Handles the fields of tasks that this version may not know, in encoded messages, since prost drops such fields. One
+//! that decides is refused: the task would run without the limit that its creator has given it. Carried ones stay in
+//! the bytes of a new task, and are put into answers.
+
+use std::slice;
+
+use ::bytes::Bytes;
+use prost::Name;
+use prost::encoding::{bytes, decode_key, decode_varint};
+use taskstore_api::v1;
+
+use crate::error::Problem;
+use crate::protocol::{self, Field, Kind, Message};
+use state::task::carried::{self, Carried, fields};
+
+/// A new task as its caller has encoded it.
+#[derive(Debug, Default)]
+pub enum Sent {
+    #[default]
+    Nothing,
+    Whole(Bytes),
+    /// The joined parts of a task. They may say more than the decoded request does, since a decoder drops a part when
+    /// another field of its `oneof` follows.
+    Parts(Vec<u8>),
+}
+
+impl Sent {
+    fn add(&mut self, part: &Bytes) {
+        match self {
+            Sent::Nothing => *self = Sent::Whole(part.clone()),
+            Sent::Whole(first) => *self = Sent::Parts([&first[..], part].concat()),
+            Sent::Parts(parts) => parts.extend_from_slice(part),
+        }
+    }
+}
+
+/// Returns the new tasks in a well-formed request, by their place in its list.
+pub fn read(request: &Message, encoded: &Bytes) -> Result<Vec<Sent>, Problem> {
+    let mut found = Vec::new();
+    look(request, encoded, 0, &mut found)?;
+    Ok(found)
+}
+
+fn look(
+    message: &Message,
+    encoded: &Bytes,
+    place: usize,
+    found: &mut Vec<Sent>,
+) -> Result<(), Problem> {
+    if message.name == v1::NewTask::NAME {
+        reject_unknown("task", message, carried::typed_fields(encoded))?;
+        found.resize_with(found.len().max(place + 1), Sent::default);
+        found[place].add(encoded);
+        return Ok(());
+    }
+    if message.name == v1::QueueRules::NAME {
+        return reject_unknown("rules", message, fields(encoded));
+    }
+    for (outer, inner) in messages_in(message) {
+        let items = fields(encoded).filter(|(number, _)| *number == outer.number);
+        for (index, (_, item)) in items.enumerate() {
+            // A field that is no list may come in several parts, which protobuf joins.
+            let place = if outer.is_list { index } else { place };
+            look(inner, &encoded.slice_ref(content(item)), place, found)?;
+        }
+    }
+    Ok(())
+}
+
+fn reject_unknown<'a>(
+    name: &str,
+    message: &Message,
+    sent: impl Iterator<Item = (u32, &'a [u8])>,
+) -> Result<(), Problem> {
+    for (number, _) in sent {
+        if !message.fields.iter().any(|known| known.number == number) {
+            let bound = format!("has unknown field number {number}, which requires a newer store");
+            return Err(Problem::field(name, bound));
+        }
+    }
+    Ok(())
+}
+
+/// Appends their carried fields to the tasks in an encoded answer, in order.
+pub fn write(answer: &Message, encoded: Vec<u8>, carried: &[Carried]) -> Vec<u8> {
+    match carried.iter().all(|task| task.bytes().is_empty()) {
+        true => encoded,
+        false => with_carried(answer, &encoded, &mut carried.iter()),
+    }
+}
+
+fn with_carried(message: &Message, encoded: &[u8], carried: &mut slice::Iter<Carried>) -> Vec<u8> {
+    if message.name == v1::Task::NAME {
+        return [encoded, carried.next().map_or(&[], Carried::bytes)].concat();
+    }
+    let mut out = Vec::with_capacity(encoded.len());
+    for (number, field) in fields(encoded) {
+        match messages_in(message).find(|(outer, _)| outer.number == number) {
+            Some((_, inner)) => bytes::encode(
+                number,
+                &with_carried(inner, content(field), carried),
+                &mut out,
+            ),
+            None => out.extend_from_slice(field),
+        }
+    }
+    out
+}
+
+/// Returns the fields of a message that hold messages, with those.
+fn messages_in(message: &Message) -> impl Iterator<Item = (&Field, &'static Message)> {
+    message.fields.iter().filter_map(|field| match field.kind {
+        Kind::Message(inner) => Some((field, protocol::at(inner))),
+        _ => None,
+    })
+}
+
+/// Returns what follows the key and the length of a field.
+fn content(mut field: &[u8]) -> &[u8] {
+    let _ = (decode_key(&mut field), decode_varint(&mut field));
+    field
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::encoding::uint64;
+
+    use super::*;
+
+    /// Whether a request is refused whose task has a field of this number, inside the fields of `path`.
+    fn is_refused(request: &str, path: &[&str], number: u32) -> bool {
+        let mut numbers = Vec::new();
+        let mut message = protocol::message(request);
+        for name in path {
+            let field = message.field(name).unwrap();
+            let Kind::Message(inner) = field.kind else {
+                panic!("{name} is no message");
+            };
+            numbers.push(field.number);
+            message = protocol::at(inner);
+        }
+        let mut encoded = Vec::new();
+        uint64::encode(number, &1, &mut encoded);
+        for number in numbers.into_iter().rev() {
+            let inner = std::mem::take(&mut encoded);
+            bytes::encode(number, &inner, &mut encoded);
+        }
+        read(protocol::message(request), &encoded.into()).is_err()
+    }
+
+    #[test]
+    fn only_an_unknown_field_that_decides_about_a_task_is_refused() {
+        for (request, path) in [
+            ("CreateRequest", &["task"][..]),
+            ("CreateBatchRequest", &["tasks"]),
+            ("WriteRequest", &["effects", "create", "task"]),
+        ] {
+            assert!(is_refused(request, path, 99), "{request}");
+            assert!(!is_refused(request, path, 5), "{request}: the priority");
+            assert!(!is_refused(request, path, 999), "{request}: a carried one");
+            assert!(!is_refused(request, &[], 99), "{request}: not of the task");
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! Headers of HTTP that say the same as a field of the request.
+
+use http::header::{CONTENT_ENCODING, IF_MATCH, IF_NONE_MATCH};
+use http::{HeaderMap, HeaderValue};
+
+use crate::error::Problem;
+use crate::grpc::{IDEMPOTENCY_KEY, refuse_idempotency_key};
+use crate::json::{self, Value};
+use crate::protocol::{Field, Message};
+
+/// Headers, each with the field of a request that says the same.
+const SAME: [(&str, &str); 3] = [
+    ("Idempotency-Key", "request_id"),
+    ("If-Match", "if_revision"),
+    ("If-None-Match", "if_revision"),
+];
+
+/// Returns the headers that a request may have instead of fields.
+pub fn of_request(of: &'static Message) -> impl Iterator<Item = (&'static str, &'static Field)> {
+    let same = SAME.into_iter();
+    same.filter_map(|(header, field)| Some((header, of.field(field)?)))
+}
+
+/// Refuses `Idempotency-Key` on a request without a `request_id`, because that header must not be ignored.
+pub fn refuse_unused(of: &Message, headers: &HeaderMap) -> Result<(), Problem> {
+    match of.field("request_id") {
+        Some(_) => Ok(()),
+        None => refuse_idempotency_key(headers),
+    }
+}
+
+/// Adds what the headers say to an encoded request.
+pub fn put(of: &Message, headers: &HeaderMap, asked: &mut Vec<u8>) -> Result<(), Problem> {
+    if let (Some(field), Some(key)) = (of.field("request_id"), headers.get(IDEMPOTENCY_KEY)) {
+        let key = text(IDEMPOTENCY_KEY, key)?;
+        if key.is_empty() || json::has(asked, field.number) {
+            let bound = "must not be empty, nor be given beside a request_id";
+            return Err(Problem::field(IDEMPOTENCY_KEY, bound));
+        }
+        field.put(Value::Bytes(key.as_bytes()), asked);
+    }
+    let Some(field) = of.field("if_revision") else {
+        return Ok(());
+    };
+    let (if_match, if_none) = (headers.get(IF_MATCH), headers.get(IF_NONE_MATCH));
+    let revision = match (if_match, if_none) {
+        (None, None) => return Ok(()),
+        (Some(etag), _) => revision(text(IF_MATCH.as_str(), etag)?).ok_or_else(|| {
+            let bound = "must be the ETag of the record, such as \"281474976710663\"";
+            Problem::field(IF_MATCH.as_str(), bound)
+        })?,
+        (None, Some(etag)) if etag == "*" => 0,
+        (None, Some(_)) => {
+            let bound = "must be *, which stands for no record";
+            return Err(Problem::field(IF_NONE_MATCH.as_str(), bound));
+        }
+    };
+    if if_match.is_some() && if_none.is_some() || json::has(asked, field.number) {
+        let bound = "must be given once at most, as a header or as a parameter";
+        return Err(Problem::field("if_revision", bound));
+    }
+    field.put(Value::Number(revision), asked);
+    Ok(())
+}
+
+/// Returns whether a body is compressed. The value of a record may be: it is kept as it comes.
+pub fn is_compressed(headers: &HeaderMap) -> bool {
+    let encoding = headers.get(CONTENT_ENCODING);
+    encoding.is_some_and(|encoding| !encoding.is_empty() && encoding != "identity")
+}
+
+fn text<'a>(name: &str, value: &'a HeaderValue) -> Result<&'a str, Problem> {
+    let text = value.to_str();
+    text.map_err(|_| Problem::field(name, "must be of visible ASCII characters"))
+}
+
+/// Reads the revision in an ETag, whether it is marked as weak or not.
+fn revision(etag: &str) -> Option<u64> {
+    let etag = etag.strip_prefix("W/").unwrap_or(etag);
+    etag.strip_prefix('"')?.strip_suffix('"')?.parse().ok()
+}
+
+/// Returns the ETag of a revision. Answers with the same strong ETag are equal byte by byte; with a weak one they only
+/// show the same revision.
+pub fn etag(revision: u64, is_weak: bool) -> HeaderValue {
+    let weak = if is_weak { "W/" } else { "" };
+    let etag = format!("{weak}\"{revision}\"");
+    HeaderValue::from_str(&etag).expect("digits in quotes are a valid header")
+}
+
+/// Returns whether the caller has this revision already. Its `If-None-Match` may name several.
+pub fn is_known(revision: u64, headers: &HeaderMap) -> bool {
+    let mut etags = headers
+        .get_all(IF_NONE_MATCH)
+        .iter()
+        .filter_map(|value| value.to_str().ok())
+        .flat_map(|value| value.split(','));
+    etags.any(|etag| etag.trim() == "*" || self::revision(etag.trim()) == Some(revision))
+}
+
+#[cfg(test)]
+mod tests {
+    use http::HeaderName;
+    use prost::Message as _;
+    use taskstore_api::v1;
+
+    use super::*;
+    use crate::protocol;
+
+    fn asked(headers: &[(&'static str, &'static str)]) -> Option<v1::PutRecordRequest> {
+        let headers = headers.iter().map(|(name, value)| {
+            (
+                HeaderName::from_static(name),
+                HeaderValue::from_static(value),
+            )
+        });
+        let (of, mut asked) = (protocol::message("PutRecordRequest"), Vec::new());
+        put(of, &headers.collect(), &mut asked).ok()?;
+        v1::PutRecordRequest::decode(&asked[..]).ok()
+    }
+
+    #[test]
+    fn conditions_and_the_request_id_come_from_headers() {
+        let of = |revision| {
+            Some(v1::PutRecordRequest {
+                if_revision: revision,
+                ..Default::default()
+            })
+        };
+        assert_eq!(asked(&[]), of(None));
+        assert_eq!(asked(&[("if-match", "\"7\"")]), of(Some(7)));
+        assert_eq!(asked(&[("if-match", "W/\"7\"")]), of(Some(7)));
+        assert_eq!(asked(&[("if-none-match", "*")]), of(Some(0)));
+        for refused in ["*", "7", "\"a\"", "\"7\", \"8\""] {
+            assert_eq!(asked(&[("if-match", refused)]), None, "{refused}");
+        }
+        assert_eq!(asked(&[("if-none-match", "\"7\"")]), None);
+        assert_eq!(
+            asked(&[("if-none-match", "*"), ("if-match", "\"7\"")]),
+            None
+        );
+        let keyed = asked(&[("idempotency-key", "k-1")]).unwrap();
+        assert_eq!(keyed.request_id, "k-1");
+        assert_eq!(asked(&[("idempotency-key", "")]), None);
+    }
+
+    #[test]
+    fn a_caller_names_the_revisions_that_it_knows() {
+        let knows = |header: &'static str| {
+            let header = (IF_NONE_MATCH, HeaderValue::from_static(header));
+            is_known(7, &HeaderMap::from_iter([header]))
+        };
+        assert!(knows("\"7\"") && knows("\"6\", W/\"7\"") && knows("*"));
+        assert!(!knows("\"77\"") && !knows("7"));
+    }
+}

@@ -1,0 +1,56 @@
+//! Renders an error as RFC 9457 problem details. Its metadata become extension members.
+
+use axum::response::{IntoResponse, Response};
+use http::header::{ACCEPT_ENCODING, ALLOW, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
+use http::{HeaderName, HeaderValue, StatusCode};
+use prost::Message as _;
+use serde_json::{Map, Value};
+
+use crate::error::{ACCEPTED, DOMAIN, Problem};
+use crate::json::Shown;
+use crate::protocol;
+
+/// Facts that are headers of HTTP, too.
+const IN_HEADERS: [(&str, HeaderName); 2] = [("allow", ALLOW), (ACCEPTED, ACCEPT_ENCODING)];
+
+impl IntoResponse for Problem {
+    fn into_response(self) -> Response {
+        let (_, status, reason, title) = self.case.row();
+        let in_headers = self.facts.iter().filter_map(|(fact, value)| {
+            let (_, header) = IN_HEADERS.into_iter().find(|(name, _)| name == fact)?;
+            Some((header, HeaderValue::from_str(value).ok()?))
+        });
+        let in_headers: Vec<_> = in_headers.collect();
+        let mut body = Map::new();
+        body.insert("type".into(), format!("tag:{DOMAIN},2026:{reason}").into());
+        body.insert("title".into(), title.into());
+        body.insert("status".into(), status.into());
+        body.insert("detail".into(), self.detail.into());
+        body.insert("reason".into(), reason.into());
+        for (name, value) in self.facts {
+            body.insert(name.into(), value.into());
+        }
+        if let Some(record) = self.record {
+            let encoded = record.encode_to_vec();
+            let shown = Shown::new(protocol::message("Record"), &encoded, true);
+            let shown = serde_json::to_value(shown).expect("records hold nothing that JSON cannot");
+            body.insert("record".into(), shown);
+        }
+        let mut response = Response::new(Value::Object(body).to_string().into());
+        *response.status_mut() = self.case.status();
+        let headers = response.headers_mut();
+        headers.insert(
+            CONTENT_TYPE,
+            HeaderValue::from_static("application/problem+json"),
+        );
+        headers.extend(in_headers);
+        if self.case.status() == StatusCode::UNAUTHORIZED {
+            headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+        }
+        if let Some(retry_after_ms) = self.retry_after_ms {
+            // The header counts whole seconds, and 0 would make all clients retry at once.
+            headers.insert(RETRY_AFTER, retry_after_ms.div_ceil(1_000).max(1).into());
+        }
+        response
+    }
+}

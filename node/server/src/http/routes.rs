@@ -1,0 +1,359 @@
+//! Finds the operation for a method and a path. In a POST, a verb follows the last `:`; elsewhere each `:`
+//! belongs to a name. A name at the end of a path may hold `/`, escaped or not, because some proxies take the
+//! escape away.
+
+use http::Method;
+use percent_encoding::percent_decode_str;
+
+use crate::error::{Case, Problem};
+use crate::handlers::operations::{self, Operation, Route};
+
+/// An operation with what its path names.
+pub struct Found {
+    pub operation: &'static Operation,
+    pub route: &'static Route,
+    pub named: Vec<(&'static str, String)>,
+}
+
+pub fn route(method: &Method, path: &str) -> Result<Found, Problem> {
+    let (whole, split) = ((path, None), split(path));
+    let forms = match *method == Method::POST {
+        true => &[split][..],
+        // A name may hold a colon, so the whole path comes first. A few verbs are served to GET, too.
+        false => &[whole, split],
+    };
+    let mut served = Vec::new();
+    for &(noun, verb) in forms {
+        for (operation, route) in routes() {
+            let Some(named) = names(route.path, noun, verb) else {
+                continue;
+            };
+            if is_served_by(method, &route.method) {
+                let named = named.into_iter().map(decode).collect::<Result<_, _>>()?;
+                return Ok(Found {
+                    operation,
+                    route,
+                    named,
+                });
+            }
+            served.push(&route.method);
+        }
+    }
+    match served.is_empty() {
+        true => Err(Problem::new(
+            Case::PathNotFound,
+            format!("nothing is served under {path}"),
+        )),
+        false => Err(not_allowed(method, path, &served)),
+    }
+}
+
+/// HEAD is served like GET, without the body.
+pub fn is_served_by(method: &Method, served: &Method) -> bool {
+    method == served || (*method == Method::HEAD && *served == Method::GET)
+}
+
+/// Returns the error for a path that serves other methods only.
+pub fn not_allowed(method: &Method, path: &str, served: &[&Method]) -> Problem {
+    let mut allowed: Vec<&str> = served.iter().map(|method| method.as_str()).collect();
+    if served.contains(&&Method::GET) {
+        allowed.push("HEAD");
+    }
+    allowed.sort_unstable();
+    allowed.dedup();
+    let allowed = allowed.join(", ");
+    let detail = format!("{method} is not served under {path}, but {allowed}");
+    Problem::new(Case::MethodNotAllowed, detail).fact("allow", allowed)
+}
+
+fn routes() -> impl Iterator<Item = (&'static Operation, &'static Route)> {
+    operations::all()
+        .flat_map(|operation| operation.routes.iter().map(move |route| (operation, route)))
+}
+
+/// Splits a path into what is before its verb, and the verb. The colon before the verb may be escaped. A colon
+/// in an earlier segment is none of a verb.
+fn split(path: &str) -> (&str, Option<&str>) {
+    let colons = [":", "%3A", "%3a"].into_iter();
+    let last = colons.filter_map(|colon| Some((path.rfind(colon)?, colon.len())));
+    match last.max() {
+        Some((at, bytes)) if !path[at..].contains('/') => (&path[..at], Some(&path[at + bytes..])),
+        _ => (path, None),
+    }
+}
+
+/// Returns the names in a path, still escaped, if it has the form of `pattern`.
+fn names<'a>(
+    pattern: &'static str,
+    noun: &'a str,
+    verb: Option<&str>,
+) -> Option<Vec<(&'static str, &'a str)>> {
+    let (pattern, expected) = split(pattern);
+    let segments = pattern.split('/').count();
+    if verb != expected || noun.splitn(segments, '/').count() != segments {
+        return None;
+    }
+    let mut named = Vec::new();
+    // The last segment takes the rest, which only the id of a task and the key of a record may have.
+    for (expected, found) in pattern.split('/').zip(noun.splitn(segments, '/')) {
+        match expected
+            .strip_prefix('{')
+            .and_then(|name| name.strip_suffix('}'))
+        {
+            Some(name) if found.contains('/') && !matches!(name, "id" | "key") => return None,
+            Some(name) => named.push((name, found)),
+            None if is_literal(expected, found) => {}
+            None => return None,
+        }
+    }
+    Some(named)
+}
+
+fn is_literal(expected: &str, found: &str) -> bool {
+    found == expected || percent_decode_str(found).eq(expected.bytes())
+}
+
+/// Reads one name of a path. An empty one mostly comes from a script whose variable is not set. In a request, it would
+/// stand for everything that has such a name.
+fn decode((name, escaped): (&'static str, &str)) -> Result<(&'static str, String), Problem> {
+    match percent_decode_str(escaped).decode_utf8() {
+        Ok(text) if text.is_empty() => Err(Problem::field(name, "must not be empty in the path")),
+        Ok(text) => Ok((name, text.into_owned())),
+        Err(_) => Err(Problem::field("path", "must be UTF-8 once percent-decoded")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Describes what serves a path, or the error.
+    fn found(method: Method, path: &str) -> String {
+        match route(&method, path) {
+            Ok(found) => {
+                let named = found
+                    .named
+                    .iter()
+                    .map(|(name, value)| format!(" {name}={value}"));
+                format!("{}{}", found.operation.name, named.collect::<String>())
+            }
+            Err(problem) => {
+                let allow = problem.facts.iter().find(|(name, _)| *name == "allow");
+                let allow = allow.map_or(String::new(), |(_, allow)| format!(" {allow}"));
+                format!("{}{allow}", problem.case.reason())
+            }
+        }
+    }
+
+    #[test]
+    fn every_path_has_its_operation() {
+        let in_queue = "/v1/namespaces/n/queues/q/tasks";
+        let table = [
+            (Method::POST, in_queue, "create namespace=n queue=q"),
+            (Method::GET, in_queue, "list namespace=n queue=q"),
+            (Method::HEAD, in_queue, "list namespace=n queue=q"),
+            (
+                Method::POST,
+                "/v1/namespaces/n/queues/q/tasks:batch",
+                "create_batch namespace=n queue=q",
+            ),
+            (
+                Method::POST,
+                "/v1/namespaces/n/queues/q/tasks:claim",
+                "claim namespace=n queues=q",
+            ),
+            (
+                Method::GET,
+                "/v1/namespaces/n/queues/q/stats",
+                "queue_stats namespace=n queue=q",
+            ),
+            (
+                Method::POST,
+                "/v1/namespaces/n/tasks:claim",
+                "claim namespace=n",
+            ),
+            (
+                Method::POST,
+                "/v1/namespaces/n/tasks:settle",
+                "settle_batch namespace=n",
+            ),
+            (
+                Method::GET,
+                "/v1/namespaces/n/tasks/a.b~c-1",
+                "get namespace=n id=a.b~c-1",
+            ),
+            (
+                Method::POST,
+                "/v1/namespaces/n/tasks/a.b~c-1:extend",
+                "extend namespace=n id=a.b~c-1",
+            ),
+            (
+                Method::POST,
+                "/v1/namespaces/n/tasks/a.b%7ec-1:complete",
+                "complete namespace=n id=a.b~c-1",
+            ),
+            (
+                Method::POST,
+                "/v1/namespaces/n/tasks/a:fail",
+                "fail namespace=n id=a",
+            ),
+            (
+                Method::POST,
+                "/v1/namespaces/n/tasks/a:release",
+                "release namespace=n id=a",
+            ),
+            (
+                Method::POST,
+                "/v1/namespaces/n/tasks/a:run",
+                "run namespace=n id=a",
+            ),
+            (
+                Method::DELETE,
+                "/v1/namespaces/n/tasks/a",
+                "delete namespace=n id=a",
+            ),
+        ];
+        for (method, path, expected) in table {
+            assert_eq!(found(method.clone(), path), expected, "{method} {path}");
+        }
+    }
+
+    #[test]
+    fn a_verb_follows_the_last_colon_of_a_post_escaped_or_not() {
+        let table = [
+            (
+                Method::POST,
+                "/v1/namespaces/n/tasks%3Aclaim",
+                "claim namespace=n",
+            ),
+            (
+                Method::POST,
+                "/v1/namespaces/n/tasks/a%3acomplete",
+                "complete namespace=n id=a",
+            ),
+            (
+                Method::POST,
+                "/v1/namespaces/n/tasks/a%3Ab%3Acomplete",
+                "complete namespace=n id=a:b",
+            ),
+            (
+                Method::POST,
+                "/v1/namespaces/n/tasks/a%3Afail:complete",
+                "complete namespace=n id=a:fail",
+            ),
+            (
+                Method::POST,
+                "/v1/namespaces/n/tasks/user:42%3Acomplete",
+                "complete namespace=n id=user:42",
+            ),
+            (
+                Method::POST,
+                "/v1/namespaces/n/tasks/user:42:complete",
+                "complete namespace=n id=user:42",
+            ),
+            (
+                Method::POST,
+                "/v1/namespaces/n/tasks/a%3Ab",
+                "PATH_NOT_FOUND",
+            ),
+        ];
+        for (method, path, expected) in table {
+            assert_eq!(found(method.clone(), path), expected, "{method} {path}");
+        }
+    }
+
+    #[test]
+    fn an_id_is_the_rest_of_the_path_with_whatever_it_holds() {
+        let table = [
+            ("a:complete", "a:complete"),
+            ("a%3Acomplete", "a:complete"),
+            (
+                "https%3A%2F%2Fexample.com%2Fa%20b%3Fc",
+                "https://example.com/a b?c",
+            ),
+            ("https://example.com/a", "https://example.com/a"),
+            ("gr%C3%B6%C3%9Fe", "größe"),
+            ("größe", "größe"),
+            ("100%25+1", "100%+1"),
+            ("%252F", "%2F"),
+            ("a/", "a/"),
+            ("..", ".."),
+        ];
+        for (escaped, id) in table {
+            let path = format!("/v1/namespaces/n/tasks/{escaped}");
+            assert_eq!(
+                found(Method::GET, &path),
+                format!("get namespace=n id={id}")
+            );
+            let path = format!("{path}:fail");
+            assert_eq!(
+                found(Method::POST, &path),
+                format!("fail namespace=n id={id}")
+            );
+        }
+    }
+
+    #[test]
+    fn other_paths_and_methods_are_told_apart() {
+        let table = [
+            (Method::GET, "/", "PATH_NOT_FOUND"),
+            (Method::GET, "/v1/", "PATH_NOT_FOUND"),
+            (Method::GET, "/v2/namespaces/n/tasks/a", "PATH_NOT_FOUND"),
+            (Method::POST, "/v1/namespaces/n/tasks", "PATH_NOT_FOUND"),
+            (
+                Method::POST,
+                "/v1/namespaces/n/tasks/a:explode",
+                "PATH_NOT_FOUND",
+            ),
+            (
+                Method::POST,
+                "/v1/namespaces/n/queues/q/tasks:claim/",
+                "PATH_NOT_FOUND",
+            ),
+            (
+                Method::PUT,
+                "/v1/namespaces/n/tasks/a",
+                "METHOD_NOT_ALLOWED DELETE, GET, HEAD",
+            ),
+            (
+                Method::DELETE,
+                "/v1/namespaces/n/tasks/a:complete",
+                "delete namespace=n id=a:complete",
+            ),
+            (
+                Method::GET,
+                "/v1/namespaces/n/queues/q/tasks:claim",
+                "METHOD_NOT_ALLOWED POST",
+            ),
+            (
+                Method::PUT,
+                "/v1/namespaces/n/queues/q/tasks",
+                "METHOD_NOT_ALLOWED GET, HEAD, POST",
+            ),
+            (Method::GET, "/v1/namespaces/n/tasks/%ff", "INVALID_FIELD"),
+        ];
+        for (method, path, expected) in table {
+            assert_eq!(found(method.clone(), path), expected, "{method} {path}");
+        }
+    }
+
+    /// Tries each route with each of its names left out.
+    #[test]
+    fn an_empty_name_in_a_path_is_refused_by_its_name() {
+        let mut tried = 0;
+        for (operation, served) in routes() {
+            let names = served.path.split('{').skip(1);
+            for name in names.filter_map(|rest| Some(rest.split_once('}')?.0)) {
+                let lacks_one = served.path.replace(&format!("{{{name}}}"), "");
+                let path = lacks_one.replace(['{', '}'], "");
+                let Err(problem) = route(&served.method, &path) else {
+                    panic!("{} is served under {path}", operation.name);
+                };
+                assert_eq!(problem.case, Case::InvalidField, "{path}");
+                assert_eq!(problem.facts[0], ("field", name.to_owned()), "{path}");
+                tried += 1;
+            }
+        }
+        assert!(tried > 50, "{tried}");
+    }
+}

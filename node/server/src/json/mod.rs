@@ -1,0 +1,214 @@
+//! JSON of requests and answers. A body becomes the same bytes that a client of gRPC would have sent, and an
+//! answer is written from the bytes that such a client would get. So what both protocols mean is decided
+//! once.
+
+mod malformed;
+mod read;
+mod scalar;
+mod wire;
+mod write;
+
+pub use self::read::{Named, read, read_parameters, read_raw};
+pub use self::wire::{Value, fields, has, last_bytes, last_number};
+pub use self::write::Shown;
+
+use std::fmt;
+
+use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+
+use limits::JSON_DEPTH_MAX;
+
+/// Checks plain JSON more strictly than its grammar does, so that no answer that holds it is unreadable to
+/// some clients: nesting, size of numbers, and half surrogate pairs.
+fn check(text: &str) -> serde_json::Result<()> {
+    let mut json = serde_json::Deserializer::from_str(text);
+    Anything {
+        depth: JSON_DEPTH_MAX,
+    }
+    .deserialize(&mut json)?;
+    json.end()
+}
+
+/// Any value, nested at most `depth` times.
+#[derive(Clone, Copy)]
+struct Anything {
+    depth: usize,
+}
+
+impl Anything {
+    fn inner<E: Error>(self) -> Result<Anything, E> {
+        match self.depth.checked_sub(1) {
+            Some(depth) => Ok(Anything { depth }),
+            None => Err(E::custom(format!(
+                "nested deeper than {JSON_DEPTH_MAX} times"
+            ))),
+        }
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for Anything {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<(), D::Error> {
+        from.deserialize_any(self)
+    }
+}
+
+impl<'de> Visitor<'de> for Anything {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a JSON value")
+    }
+
+    fn visit_unit<E>(self) -> Result<(), E> {
+        Ok(())
+    }
+
+    fn visit_bool<E>(self, _: bool) -> Result<(), E> {
+        Ok(())
+    }
+
+    fn visit_i64<E>(self, _: i64) -> Result<(), E> {
+        Ok(())
+    }
+
+    fn visit_u64<E>(self, _: u64) -> Result<(), E> {
+        Ok(())
+    }
+
+    fn visit_f64<E>(self, _: f64) -> Result<(), E> {
+        Ok(())
+    }
+
+    fn visit_str<E>(self, _: &str) -> Result<(), E> {
+        Ok(())
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
+        let inner = self.inner()?;
+        while items.next_element_seed(inner)?.is_some() {}
+        Ok(())
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<(), A::Error> {
+        let inner = self.inner()?;
+        while members.next_key_seed(inner)?.is_some() {
+            members.next_value_seed(inner)?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message as _;
+    use serde_json::json;
+
+    use super::*;
+    use crate::protocol::{Field, Kind, Message};
+
+    /// A message with numbers that have a sign, in each kind of field.
+    #[derive(Clone, PartialEq, prost::Message)]
+    struct Sample {
+        #[prost(sint64, tag = "1")]
+        by: i64,
+        #[prost(sint64, optional, tag = "2")]
+        max: Option<i64>,
+        #[prost(sint64, repeated, tag = "3")]
+        added: Vec<i64>,
+    }
+
+    const BY: Field = Field {
+        name: "by",
+        camel_name: "by",
+        about: "",
+        number: 1,
+        within: None,
+        kind: Kind::Signed,
+        is_list: false,
+        is_optional: false,
+        is_required: false,
+        bounds: &[],
+    };
+
+    /// No single message of the protocol has all these fields.
+    static SAMPLE: Message = Message {
+        name: "Sample",
+        about: "",
+        is_choice: false,
+        fields: &[
+            BY,
+            Field {
+                name: "max",
+                number: 2,
+                is_optional: true,
+                ..BY
+            },
+            Field {
+                name: "added",
+                number: 3,
+                is_list: true,
+                ..BY
+            },
+        ],
+    };
+
+    fn sample_of(json: &str) -> Result<Sample, String> {
+        let read = read(&SAMPLE, None, &[], json.as_bytes());
+        let encoded = read.map_err(|problem| problem.detail)?;
+        Ok(Sample::decode(&encoded[..]).unwrap())
+    }
+
+    #[test]
+    fn numbers_with_a_sign_are_read_and_written() {
+        let full = Sample {
+            by: i64::MIN,
+            max: Some(-1),
+            added: vec![0, 1, -1, i64::MAX],
+        };
+        let encoded = full.encode_to_vec();
+        let shown = serde_json::to_value(Shown::new(&SAMPLE, &encoded, true)).unwrap();
+        let expected = json!({
+            "by": i64::MIN, "max": -1, "added": [0, 1, -1, i64::MAX],
+        });
+        assert_eq!(shown, expected);
+        assert_eq!(sample_of(&shown.to_string()), Ok(full));
+        let empty = serde_json::to_value(Shown::new(&SAMPLE, &[], true)).unwrap();
+        assert_eq!(empty, json!({"by": 0, "added": []}));
+    }
+
+    #[test]
+    fn numbers_with_a_sign_are_read_in_every_form() {
+        for form in ["-5", "-5.0", r#""-5""#, r#""-5.0""#, "-0.5e1"] {
+            let read = sample_of(&format!(r#"{{"by": {form}, "max": null}}"#));
+            let expected = Sample {
+                by: -5,
+                ..Sample::default()
+            };
+            assert_eq!(read, Ok(expected), "{form}");
+        }
+        let bounds = "from -9223372036854775808 to 9223372036854775807";
+        for form in ["9223372036854775808", "1.5", r#""""#, "true"] {
+            let problem = sample_of(&format!(r#"{{"by": {form}}}"#)).unwrap_err();
+            assert!(
+                problem.starts_with("by ") && problem.contains(bounds),
+                "{problem}"
+            );
+        }
+    }
+
+    #[test]
+    fn plain_json_that_some_clients_cannot_read_is_found() {
+        let nested = |depth: usize| "[".repeat(depth) + &"]".repeat(depth);
+        for sound in [
+            r#"{"a": [1, -2.5e3, "\ud83d\ude00", null, true]}"#,
+            &nested(50),
+        ] {
+            check(sound).unwrap();
+        }
+        for unsound in [r#""\ud83d""#, "1e999", "{} {}", "{", &nested(51)] {
+            assert!(check(unsound).is_err(), "{unsound}");
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! Limits the memory of all requests together, from their first byte until they are answered. So neither one
+//! client nor many can use up a member's memory.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use axum::body::Body;
+use bytes::Bytes;
+use http_body::{Body as _, Frame};
+use http_body_util::{BodyExt, LengthLimitError, Limited};
+use tokio::sync::Semaphore;
+
+use crate::error::{Case, Problem};
+use limits::{CALL_MS_MAX, REQUEST_BYTES_MAX, REQUESTS_BYTES_MAX};
+
+/// Retry advice, in milliseconds. Other requests may be answered by then.
+const RETRY_MS: u64 = 1_000;
+
+/// The memory that the requests of one port may take.
+#[derive(Clone)]
+pub struct Bodies(Arc<Semaphore>);
+
+impl Default for Bodies {
+    fn default() -> Bodies {
+        Bodies(Arc::new(Semaphore::new(REQUESTS_BYTES_MAX)))
+    }
+}
+
+/// The part of that memory that one request has taken.
+pub struct Held {
+    room: Arc<Semaphore>,
+    bytes: AtomicUsize,
+    is_refused: AtomicBool,
+}
+
+impl Held {
+    /// Returns an error if there was no room for all bytes of the request.
+    pub fn check(&self) -> Result<(), Problem> {
+        if !self.is_refused.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let bound = format!("over the bound: {REQUESTS_BYTES_MAX} bytes of requests at a time");
+        Err(Problem::new(Case::Quota, bound).retry_after_ms(RETRY_MS))
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes.load(Ordering::Relaxed)
+    }
+
+    fn take(&self, bytes: usize) -> bool {
+        let wanted = u32::try_from(bytes).unwrap_or(u32::MAX);
+        let Ok(taken) = self.room.try_acquire_many(wanted) else {
+            self.is_refused.store(true, Ordering::Relaxed);
+            return false;
+        };
+        taken.forget();
+        self.bytes.fetch_add(bytes, Ordering::Relaxed);
+        true
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        self.room.add_permits(self.bytes.load(Ordering::Relaxed));
+    }
+}
+
+struct Counted {
+    body: Body,
+    held: Arc<Held>,
+}
+
+impl http_body::Body for Counted {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        let frame = ready!(Pin::new(&mut self.body).poll_frame(cx));
+        let bytes = match &frame {
+            Some(Ok(frame)) => frame.data_ref().map_or(0, Bytes::len),
+            _ => 0,
+        };
+        Poll::Ready(match self.held.take(bytes) {
+            true => frame,
+            false => Some(Err(axum::Error::new("no room for it"))),
+        })
+    }
+
+    fn size_hint(&self) -> http_body::SizeHint {
+        self.body.size_hint()
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+}
+
+impl Bodies {
+    fn begin(&self) -> Held {
+        Held {
+            room: self.0.clone(),
+            bytes: AtomicUsize::new(0),
+            is_refused: AtomicBool::new(false),
+        }
+    }
+
+    /// Takes room for a request that has arrived.
+    pub fn hold(&self, bytes: usize) -> Result<Held, Problem> {
+        let held = self.begin();
+        held.take(bytes);
+        held.check().map(|()| held)
+    }
+
+    /// Takes room for each piece of a body as it arrives. A piece without room makes the body fail.
+    pub fn count(&self, body: Body) -> (Body, Arc<Held>) {
+        let held = Arc::new(self.begin());
+        let counted = Counted {
+            body,
+            held: held.clone(),
+        };
+        (Body::new(counted), held)
+    }
+}
+
+/// Reads a whole body, which errors call `name`.
+pub async fn read_body(name: &str, bytes_max: usize, body: Body) -> Result<Bytes, Problem> {
+    let too_large =
+        || Problem::too_large(name, format!("must be at most {REQUEST_BYTES_MAX} bytes"));
+    // A body whose announced length is too large is not read at all.
+    if body.size_hint().lower() > bytes_max as u64 {
+        return Err(too_large());
+    }
+    let read = Limited::new(body, bytes_max).collect();
+    match tokio::time::timeout(Duration::from_millis(CALL_MS_MAX), read).await {
+        Ok(Ok(collected)) => Ok(collected.to_bytes()),
+        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(too_large()),
+        Ok(Err(error)) => Err(Problem::field(name, format!("could not be read: {error}"))),
+        Err(_) => Err(Problem::field(
+            name,
+            format!("must arrive within {CALL_MS_MAX} ms"),
+        )),
+    }
+}

@@ -1,0 +1,299 @@
+//! One port: accepts connections, with or without TLS, and serves HTTP/1.1 and HTTP/2 on each. Connections,
+//! handshakes, headers, streams and idle times are all bounded.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::Request;
+use hyper::body::Incoming;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::server::conn::auto::Builder;
+use hyper_util::server::graceful::{GracefulShutdown, Watcher};
+use prometheus_client::metrics::counter::Counter;
+use rustls::ServerConfig;
+use rustls::pki_types::CertificateDer;
+use taskstore_api::frames;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio_rustls::TlsAcceptor;
+use tokio_util::sync::CancellationToken;
+use tower::ServiceExt;
+
+use super::backpressure::STANDSTILL;
+use super::coalesce::Gathered;
+use super::connection::{self, Place};
+use super::preface::FirstWords;
+use crate::protocol;
+use limits::{CONNECTION_REQUESTS_MAX, REQUEST_HEADER_BYTES_MAX};
+use service::metrics::Gauge;
+
+/// Time-out of a TLS handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time-out for a connection to show which version of HTTP it speaks.
+const FIRST_WORDS_TIMEOUT: Duration = Duration::from_secs(20);
+/// Time-out for the headers of an HTTP/1 request. It also limits how long a connection may idle between two
+/// requests.
+const HEADERS_TIMEOUT: Duration = Duration::from_secs(75);
+/// Silence after which an HTTP/2 peer is pinged, and the time-out for its answer.
+const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(15);
+const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(10);
+/// With HTTP/2's default of 64 KiB, a payload of 1 MiB would stop sixteen times for a round trip each.
+const STREAM_WINDOW_BYTES: u32 = 2 << 20;
+const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
+const FRAME_BYTES_MAX: u32 = 128 << 10;
+const SEND_BUFFER_BYTES: usize = 1 << 20;
+/// The read buffer of an HTTP/1 connection, which must also hold the headers.
+const HTTP1_BUFFER_BYTES: usize = 64 << 10;
+/// Pause after a failed accept, which mostly means that there are no more file descriptors.
+const ACCEPT_REST: Duration = Duration::from_millis(50);
+
+/// Returns the TLS configuration for one handshake, so that renewed certificates need no restart. Connections
+/// accepted with it end when the token is cancelled.
+pub type TlsProvider = Arc<dyn Fn() -> (Arc<ServerConfig>, CancellationToken) + Send + Sync>;
+
+#[derive(Clone)]
+pub enum Security {
+    Tls(TlsProvider),
+    /// Plain TCP, for a laptop and for the health port.
+    Plain,
+}
+
+#[derive(Clone)]
+pub struct Settings {
+    pub security: Security,
+    pub connections_max: usize,
+    /// Whether a new connection closes the oldest one when `connections_max` is reached. Otherwise the new
+    /// one waits.
+    pub newest_first: bool,
+    /// The metric for open connections.
+    pub connections: Gauge,
+    pub connections_refused: Counter,
+    /// How long requests in flight may take to finish after `stop`.
+    pub grace: Duration,
+}
+
+/// Serves until `stop` is cancelled. Then the requests in flight may finish, for `grace` at most.
+pub async fn serve(
+    listener: TcpListener,
+    router: axum::Router,
+    settings: Settings,
+    stop: CancellationToken,
+) {
+    let permits = Arc::new(Semaphore::new(settings.connections_max));
+    let graceful = GracefulShutdown::new();
+    let mut connections = JoinSet::new();
+    let mut oldest_first = VecDeque::new();
+    loop {
+        oldest_first.retain(|one: &AbortHandle| !one.is_finished());
+        if settings.newest_first
+            && permits.available_permits() == 0
+            && let Some(oldest) = oldest_first.pop_front()
+        {
+            oldest.abort();
+        }
+        // At the limit, further connections wait in the kernel's queue.
+        let permit = tokio::select! {
+            permit = permits.clone().acquire_owned() => permit.expect("the semaphore is never closed"),
+            () = stop.cancelled() => break,
+        };
+        let socket = tokio::select! {
+            accepted = listener.accept() => match accepted {
+                Ok((socket, _)) => socket,
+                Err(error) => {
+                    tracing::warn!(%error, "accept failed");
+                    tokio::time::sleep(ACCEPT_REST).await;
+                    continue;
+                }
+            },
+            () = stop.cancelled() => break,
+        };
+        let connection = Connection {
+            router: router.clone(),
+            settings: settings.clone(),
+            watcher: graceful.watcher(),
+            open: Open::new(settings.connections.clone()),
+            permit,
+            stop: stop.clone(),
+        };
+        let connection = connections.spawn(connection.serve(socket));
+        if settings.newest_first {
+            oldest_first.push_back(connection);
+        }
+        while connections.try_join_next().is_some() {}
+    }
+    drop(listener);
+    if tokio::time::timeout(settings.grace, graceful.shutdown())
+        .await
+        .is_err()
+    {
+        tracing::warn!(
+            connections = connections.len(),
+            "requests in flight did not finish in time"
+        );
+    }
+}
+
+/// Counts one connection for as long as it lives.
+struct Open(Gauge);
+
+impl Open {
+    fn new(gauge: Gauge) -> Open {
+        gauge.inc();
+        Open(gauge)
+    }
+}
+
+impl Drop for Open {
+    fn drop(&mut self) {
+        self.0.dec();
+    }
+}
+
+struct Connection {
+    router: axum::Router,
+    settings: Settings,
+    watcher: Watcher,
+    open: Open,
+    permit: OwnedSemaphorePermit,
+    stop: CancellationToken,
+}
+
+impl Connection {
+    async fn serve(self, socket: TcpStream) {
+        if let Err(error) = socket.set_nodelay(true) {
+            tracing::debug!(%error, "a connection was lost at once");
+            return;
+        }
+        match &self.settings.security {
+            Security::Plain => self.http(socket, None).await,
+            Security::Tls(provider) => {
+                let (config, trust) = provider();
+                let handshake = TlsAcceptor::from(config).accept(socket);
+                match tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await {
+                    Ok(Ok(stream)) => {
+                        // Requests in flight are cut off, too, because their sender may no longer be trusted.
+                        let certificates = stream.get_ref().1.peer_certificates();
+                        let name = certificates.and_then(|all| common_name(all.first()?));
+                        trust.run_until_cancelled(self.http(stream, name)).await;
+                    }
+                    Ok(Err(error)) => {
+                        self.settings.connections_refused.inc();
+                        tracing::debug!(%error, "a TLS handshake failed");
+                    }
+                    Err(_) => {
+                        self.settings.connections_refused.inc();
+                        tracing::debug!("a TLS handshake took too long");
+                    }
+                }
+            }
+        }
+    }
+
+    /// Serves a connection. `certificate` is the common name in the client's certificate.
+    async fn http(
+        self,
+        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        certificate: Option<String>,
+    ) {
+        let (own, place, nearby) = connection::begin(self.stop);
+        if let Some(name) = certificate {
+            let _ = own.certificate.set(name);
+        }
+        let builder = builder(place.clone());
+        let (router, of_requests) = (self.router, own.clone());
+        let service = service_fn(move |mut request: Request<Incoming>| {
+            let path = request.uri().path();
+            // Calls over gRPC do little work of their own. Requests with JSON or to the admin port could hold up the
+            // other requests of the connection.
+            let is_grpc = protocol::all_methods()
+                .iter()
+                .any(|method| method.path == path);
+            place.choose(is_grpc || path == frames::PATH);
+            request.extensions_mut().insert(of_requests.clone());
+            router.clone().oneshot(request)
+        });
+        let stream = Gathered::new(FirstWords::of(stream, FIRST_WORDS_TIMEOUT));
+        let connection = builder.serve_connection(TokioIo::new(stream.clone()), service);
+        let connection = self.watcher.watch(connection);
+        tokio::select! {
+            ended = nearby.run(connection, stream) => {
+                if let Err(error) = ended {
+                    tracing::debug!(%error, "a connection ended early");
+                }
+            }
+            () = own.stands_still(STANDSTILL) => tracing::debug!("a connection did not read its answers"),
+        }
+        drop((self.open, self.permit));
+    }
+}
+
+fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
+    let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
+    let name = certificate.subject().iter_common_name().next()?;
+    name.as_str().ok().map(str::to_owned)
+}
+
+fn builder(place: Place) -> Builder<Place> {
+    let mut builder = Builder::new(place);
+    builder
+        .http1()
+        .timer(TokioTimer::new())
+        .header_read_timeout(HEADERS_TIMEOUT)
+        .max_buf_size(HTTP1_BUFFER_BYTES);
+    builder
+        .http2()
+        .timer(TokioTimer::new())
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+        .max_frame_size(FRAME_BYTES_MAX)
+        .max_send_buf_size(SEND_BUFFER_BYTES)
+        .max_header_list_size(REQUEST_HEADER_BYTES_MAX as u32)
+        .max_concurrent_streams(CONNECTION_REQUESTS_MAX)
+        .keep_alive_interval(KEEP_ALIVE_EVERY)
+        .keep_alive_timeout(KEEP_ALIVE_TIMEOUT);
+    builder
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncWriteExt;
+
+    use super::*;
+    use crate::net::preface::HTTP2_FIRST_WORDS;
+
+    const SHORT: Duration = Duration::from_millis(50);
+    const LONG: Duration = Duration::from_secs(60);
+
+    /// Connects a client that sends `words` and no more. Returns whether the connection has ended `within`
+    /// that time.
+    async fn ends(words: &[u8], limit: Duration, within: Duration) -> bool {
+        let (mut client, server) = tokio::io::duplex(1 << 10);
+        client.write_all(words).await.unwrap();
+        let (_, place, nearby) = connection::begin(CancellationToken::new());
+        let router = axum::Router::new();
+        let service = service_fn(|request: Request<Incoming>| router.clone().oneshot(request));
+        let stream = Gathered::new(FirstWords::of(server, limit));
+        let builder = builder(place);
+        let connection = builder.serve_connection(TokioIo::new(stream.clone()), service);
+        let served = nearby.run(connection, stream);
+        tokio::time::timeout(within, served).await.is_ok()
+    }
+
+    #[tokio::test]
+    async fn a_connection_that_never_says_what_it_speaks_ends() {
+        for words in [&b""[..], b"PRI * HTTP/2.0\r\n"] {
+            assert!(ends(words, SHORT, LONG).await, "{words:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn once_it_has_said_so_that_protocols_own_limits_hold() {
+        for words in [&b"GET / HT"[..], HTTP2_FIRST_WORDS] {
+            assert!(!ends(words, SHORT, 4 * SHORT).await, "{words:?}");
+        }
+    }
+}

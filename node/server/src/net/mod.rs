@@ -1,0 +1,9 @@
+//! The transport of every port: sockets, TLS, and limits on the memory of requests and responses.
+
+pub(crate) mod backpressure;
+pub(crate) mod body;
+mod coalesce;
+pub(crate) mod connection;
+pub mod listen;
+mod preface;
+pub mod tls;

@@ -1,0 +1,207 @@
+//! TLS of the client port: its certificate, and the CAs that sign the certificates of clients. Both are
+//! replaced when their files are renewed, independently of each other. Open connections stay, unless a CA was
+//! removed: then all are closed, and clients that are still trusted connect again.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, PoisonError, RwLock};
+
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::{RootCertStore, ServerConfig};
+use tokio_util::sync::CancellationToken;
+
+pub const CERTIFICATE_FILE: &str = "client.crt";
+pub const KEY_FILE: &str = "client.key";
+
+pub struct ClientTls {
+    dir: PathBuf,
+    /// The CAs that sign the certificates of clients. Without this file everybody is served.
+    clients_ca_file: Option<PathBuf>,
+    current: RwLock<Current>,
+}
+
+/// The files in use, and the configuration that was made from them.
+struct Current {
+    pair: Pair,
+    clients: Clients,
+    config: Arc<ServerConfig>,
+    /// The settings for a store whose rules decide: a client may come without a certificate.
+    open_config: Arc<ServerConfig>,
+    /// Cancelled once the store has no rules any more, because then only a certificate protects it.
+    has_rules: CancellationToken,
+}
+
+#[derive(PartialEq, Eq)]
+struct Pair {
+    certificate: Vec<u8>,
+    key: Vec<u8>,
+}
+
+struct Clients {
+    cas: Vec<CertificateDer<'static>>,
+    verifier: Arc<dyn ClientCertVerifier>,
+    open_verifier: Arc<dyn ClientCertVerifier>,
+    /// Cancelled once a CA in `cas` is no longer trusted.
+    trust: CancellationToken,
+}
+
+impl ClientTls {
+    /// Loads the files. With a file of CAs, only clients with a certificate of one of them are served.
+    pub fn load(dir: &Path, clients_ca_file: Option<&Path>) -> Result<ClientTls, String> {
+        let (pair, clients) = (Pair::read(dir)?, Clients::read(clients_ca_file)?);
+        let [config, open_config] = pair.configs(&clients)?;
+        Ok(ClientTls {
+            dir: dir.to_path_buf(),
+            clients_ca_file: clients_ca_file.map(Path::to_path_buf),
+            current: RwLock::new(Current {
+                pair,
+                clients,
+                config,
+                open_config,
+                has_rules: CancellationToken::new(),
+            }),
+        })
+    }
+
+    /// Returns the configuration for the next handshake, and the token that ends the connections accepted
+    /// with it. If the store has rules, a certificate is only one way to show who calls.
+    pub fn current(&self, has_rules: bool) -> (Arc<ServerConfig>, CancellationToken) {
+        let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
+        let Clients { cas, trust, .. } = &current.clients;
+        match has_rules && !cas.is_empty() {
+            true => (current.open_config.clone(), current.has_rules.clone()),
+            false => (current.config.clone(), trust.clone()),
+        }
+    }
+
+    /// Ends the connections that may have come without a certificate.
+    pub fn end_open(&self) {
+        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
+        std::mem::take(&mut current.has_rules).cancel();
+    }
+
+    /// Takes renewed files into use. Instead of half-written or unusable files the old ones stay in use, and
+    /// the first error is returned.
+    pub fn reload(&self) -> Result<(), String> {
+        let (clients, pair) = (
+            Clients::read(self.clients_ca_file.as_deref()),
+            Pair::read(&self.dir),
+        );
+        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
+        let clients = clients.and_then(|fresh| current.take_clients(fresh));
+        let pair = pair.and_then(|fresh| current.take_pair(fresh));
+        clients.and(pair)
+    }
+}
+
+impl Current {
+    fn take_clients(&mut self, fresh: Clients) -> Result<(), String> {
+        if fresh.cas == self.clients.cas {
+            return Ok(());
+        }
+        [self.config, self.open_config] = self.pair.configs(&fresh)?;
+        let before = std::mem::replace(&mut self.clients, fresh);
+        let is_kept = |ca| self.clients.cas.contains(ca);
+        match before.cas.iter().all(is_kept) {
+            true => self.clients.trust = before.trust,
+            false => {
+                before.trust.cancel();
+                std::mem::take(&mut self.has_rules).cancel();
+            }
+        }
+        Ok(())
+    }
+
+    fn take_pair(&mut self, fresh: Pair) -> Result<(), String> {
+        if fresh != self.pair {
+            [self.config, self.open_config] = fresh.configs(&self.clients)?;
+            self.pair = fresh;
+        }
+        Ok(())
+    }
+}
+
+impl Pair {
+    fn read(dir: &Path) -> Result<Pair, String> {
+        Ok(Pair {
+            certificate: read(&dir.join(CERTIFICATE_FILE))?,
+            key: read(&dir.join(KEY_FILE))?,
+        })
+    }
+
+    fn configs(&self, clients: &Clients) -> Result<[Arc<ServerConfig>; 2], String> {
+        let config = |verifier: &Arc<dyn ClientCertVerifier>| {
+            client_port_tls(&self.certificate, &self.key, verifier.clone()).map(Arc::new)
+        };
+        Ok([config(&clients.verifier)?, config(&clients.open_verifier)?])
+    }
+}
+
+impl Clients {
+    fn read(file: Option<&Path>) -> Result<Clients, String> {
+        let Some(file) = file else {
+            return Ok(Clients {
+                cas: Vec::new(),
+                verifier: WebPkiClientVerifier::no_client_auth(),
+                open_verifier: WebPkiClientVerifier::no_client_auth(),
+                trust: CancellationToken::new(),
+            });
+        };
+        let unusable = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
+        let cas: Vec<_> = CertificateDer::pem_slice_iter(&read(file)?)
+            .collect::<Result<_, _>>()
+            .map_err(|error| unusable(&error))?;
+        let mut roots = RootCertStore::empty();
+        for ca in &cas {
+            roots.add(ca.clone()).map_err(|error| unusable(&error))?;
+        }
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let roots = Arc::new(roots);
+        let builder =
+            || WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
+        // The builder returns an error if there is no CA.
+        let verifier = builder().build().map_err(|error| unusable(&error))?;
+        let open_verifier = builder().allow_unauthenticated().build();
+        let open_verifier = open_verifier.map_err(|error| unusable(&error))?;
+        Ok(Clients {
+            cas,
+            verifier,
+            open_verifier,
+            trust: CancellationToken::new(),
+        })
+    }
+}
+
+/// Returns the TLS configuration of the client port: its own certificate, and the verifier for those of
+/// clients.
+pub fn client_port_tls(
+    cert_pem: &[u8],
+    key_pem: &[u8],
+    clients: Arc<dyn ClientCertVerifier>,
+) -> Result<ServerConfig, String> {
+    let chain = CertificateDer::pem_slice_iter(cert_pem)
+        .collect::<Result<Vec<_>, _>>()
+        .map_err(|error| format!("certificate: {error}"))?;
+    let key = PrivateKeyDer::from_pem_slice(key_pem).map_err(|error| format!("key: {error}"))?;
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let asks_clients = clients.offer_client_auth();
+    let mut config = ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .and_then(|builder| {
+            let builder = builder.with_client_cert_verifier(clients);
+            builder.with_single_cert(chain, key)
+        })
+        .map_err(|error| error.to_string())?;
+    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    if asks_clients {
+        // A resumed session would outlive the client certificate that it began with.
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+    }
+    Ok(config)
+}
+
+fn read(file: &Path) -> Result<Vec<u8>, String> {
+    std::fs::read(file).map_err(|error| format!("{}: {error}", file.display()))
+}

@@ -1,0 +1,60 @@
+//! The page for people: files that are compiled into the program and that ask the HTTP API for everything they show.
+
+use axum::body::Body;
+use axum::response::{IntoResponse, Response};
+use http::header::{
+    ACCEPT, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, LOCATION, REFERRER_POLICY, VARY,
+    X_CONTENT_TYPE_OPTIONS,
+};
+use http::{HeaderMap, Method, Request, StatusCode};
+
+use crate::error::Problem;
+use crate::http::routes::{is_served_by, not_allowed};
+
+const HTML: &str = "text/html; charset=utf-8";
+const CSS: &str = "text/css; charset=utf-8";
+const SCRIPT: &str = "text/javascript; charset=utf-8";
+
+/// The path, the type and the text of each file.
+const FILES: [(&str, &str, &str); 3] = [
+    ("/ui/", HTML, include_str!("page/index.html")),
+    ("/ui/style.css", CSS, include_str!("page/style.css")),
+    ("/ui/script.js", SCRIPT, include_str!("page/script.js")),
+];
+
+/// The page runs its own files alone, and talks to nobody but the member that served it. Its icon is in the HTML.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; \
+                      base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+
+/// Answers a request for the page. Returns `None` for everything that belongs to the API.
+pub fn answer(request: &Request<Body>) -> Option<Result<Response, Problem>> {
+    let (method, path) = (request.method(), request.uri().path());
+    let leads_here = path == "/ui" || path == "/" && wants_html(request.headers());
+    let found = FILES.iter().find(|(place, _, _)| *place == path);
+    if !leads_here && found.is_none() {
+        return None;
+    }
+    if !is_served_by(method, &Method::GET) {
+        return Some(Err(not_allowed(method, path, &[&Method::GET])));
+    }
+    Some(Ok(match found {
+        // A relative address is right behind a proxy that adds a prefix, too.
+        None => (StatusCode::FOUND, [(LOCATION, "ui/"), (VARY, "accept")]).into_response(),
+        Some((_, content_type, text)) => {
+            let headers = [
+                (CONTENT_TYPE, *content_type),
+                (CONTENT_SECURITY_POLICY, POLICY),
+                (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+                (REFERRER_POLICY, "no-referrer"),
+                // A browser would show the page of the version before.
+                (CACHE_CONTROL, "no-cache"),
+            ];
+            (headers, Body::from(*text)).into_response()
+        }
+    }))
+}
+
+fn wants_html(headers: &HeaderMap) -> bool {
+    let accepted = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
+    accepted.is_some_and(|accepted| accepted.contains("text/html"))
+}

@@ -1,0 +1,72 @@
+//! Tests a client that sends requests but does not read the answers.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use limits::{PAYLOAD_BYTES_MAX, UNREAD_CONNECTION_BYTES_MAX};
+use reqwest::StatusCode;
+use server::net::listen::{Security, Settings, serve};
+use service::request::{Request, Response};
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+
+use crate::fixture::*;
+
+#[tokio::test]
+async fn a_connection_that_does_not_read_is_answered_no_more_until_it_does() {
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let payload = Bytes::from(vec![7; PAYLOAD_BYTES_MAX]);
+    let port = Port::new(move |request| match request {
+        Request::Get { .. } => {
+            let mut task = found("a");
+            task.task.payload = payload.clone();
+            Ok(Response::Task(Box::new(task)))
+        }
+        change => Ok(agree(change)),
+    });
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let settings = Settings {
+        security: Security::Plain,
+        connections_max: 16,
+        newest_first: false,
+        connections: Default::default(),
+        connections_refused: Default::default(),
+        grace: Duration::ZERO,
+    };
+    let stop = CancellationToken::new();
+    let served = tokio::spawn(serve(listener, port.router(), settings, stop.clone()));
+
+    let client = reqwest::Client::builder().http2_prior_knowledge();
+    let client = client.http2_initial_stream_window_size(1 << 10).build();
+    let client = client.unwrap();
+    let url = format!("http://{address}/v1/namespaces/n/tasks/a?view=FULL");
+    let ask = || async { client.get(&url).send().await.unwrap() };
+    let fit = UNREAD_CONNECTION_BYTES_MAX / PAYLOAD_BYTES_MAX;
+    let mut unread = Vec::new();
+    let refused = loop {
+        let answer = ask().await;
+        match answer.status() {
+            StatusCode::OK => unread.push(answer),
+            _ => break answer,
+        }
+        assert!(unread.len() <= fit, "{} answers are kept", unread.len());
+    };
+    assert_eq!(refused.status(), StatusCode::TOO_MANY_REQUESTS);
+    assert!(refused.headers().contains_key("retry-after"));
+    assert!(unread.len() > fit / 2, "{} answers", unread.len());
+    // Small answers are sent regardless of the limit, so that a client learns that its change was made.
+    let complete = client.post(format!("http://{address}/v1/namespaces/n/tasks/a:complete"));
+    let complete = complete
+        .body(r#"{"lease_token": "5"}"#)
+        .send()
+        .await
+        .unwrap();
+    assert_eq!(complete.status(), StatusCode::OK);
+    for answer in unread {
+        assert!(answer.bytes().await.unwrap().len() > PAYLOAD_BYTES_MAX);
+    }
+    assert_eq!(ask().await.status(), StatusCode::OK);
+    stop.cancel();
+    served.await.unwrap();
+}

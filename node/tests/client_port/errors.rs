@@ -1,0 +1,223 @@
+//! Tests that errors of the service, and requests that no handler serves, mean the same in both protocols.
+
+use std::convert::Infallible;
+
+use axum::body::Body;
+use futures::StreamExt;
+use http::Method;
+use limits::{REQUEST_BYTES_MAX, REQUESTS_BYTES_MAX};
+use serde_json::{Value, json};
+use service::request::{Error, Response, UnavailableCause};
+use state::command::*;
+use state::id::TaskId;
+use taskstore_api::v1;
+use tokio::task::JoinSet;
+use tonic::Code;
+use tonic_types::StatusExt;
+use tower::ServiceExt;
+
+use crate::fixture::*;
+
+#[tokio::test]
+async fn what_the_service_refuses_has_one_meaning_in_both_protocols() {
+    let id = TaskId::parse("a").unwrap();
+    let cause = UnavailableCause::NoLeader;
+    let table = [
+        (
+            Error::Rejected(Rejection::TaskNotFound { id: id.clone() }),
+            404,
+            Code::NotFound,
+            "TASK_NOT_FOUND",
+        ),
+        (
+            Error::Unavailable {
+                cause,
+                reason: "r".into(),
+                retry_after_ms: 200,
+            },
+            503,
+            Code::Unavailable,
+            "NO_LEADER",
+        ),
+        (
+            Error::DiskHighWater,
+            507,
+            Code::ResourceExhausted,
+            "DISK_HIGH_WATER",
+        ),
+        (
+            Error::OutcomeUnknown { reason: "r".into() },
+            504,
+            Code::DeadlineExceeded,
+            "OUTCOME_UNKNOWN",
+        ),
+    ];
+    for (error, http_status, code, reason) in table {
+        let port = Port::failing(error);
+        let request = http::Request::get("/v1/namespaces/n/tasks/a")
+            .body(Body::empty())
+            .unwrap();
+        let (status, headers, problem) = port.send(request).await;
+        assert_eq!(
+            (status.as_u16(), &problem["reason"]),
+            (http_status, &json!(reason))
+        );
+        assert_eq!(headers["content-type"], "application/problem+json");
+        assert_eq!(
+            headers.contains_key("retry-after"),
+            matches!(http_status, 503 | 507)
+        );
+        let request = v1::GetRequest {
+            namespace: "n".into(),
+            id: "a".into(),
+            view: 0,
+            ..Default::default()
+        };
+        let status = port.grpc().get(request).await.unwrap_err();
+        assert_eq!(status.code(), code);
+        assert_eq!(
+            status.get_error_details().error_info().unwrap().reason,
+            reason
+        );
+    }
+    let port = Port::new(move |_| {
+        Ok(Response::Outcome(Outcome::Settled(vec![Err(
+            Rejection::LeaseLost { id: id.clone() },
+        )])))
+    });
+    let (status, problem) = port
+        .post(
+            "/v1/namespaces/n/tasks/a:release",
+            json!({"lease_token": "5"}),
+        )
+        .await;
+    assert_eq!(
+        (status, &problem["reason"], &problem["id"]),
+        (409, &json!("LEASE_LOST"), &json!("a"))
+    );
+}
+
+#[tokio::test]
+async fn unknown_paths_and_methods_are_told_in_the_callers_protocol() {
+    let port = Port::agreeable();
+    let (status, problem) = port.http(Method::GET, "/v1/nothing", "").await;
+    assert_eq!(
+        (status, &problem["reason"]),
+        (404, &json!("PATH_NOT_FOUND"))
+    );
+    let (status, problem) = port.http(Method::DELETE, TASKS, "").await;
+    assert_eq!(
+        (status, &problem["reason"]),
+        (405, &json!("METHOD_NOT_ALLOWED"))
+    );
+    for path in ["/taskstore.v1.Tasks/Explode", "/taskstore.v2.Tasks/Create"] {
+        let request = http::Request::post(path)
+            .header("content-type", "application/grpc")
+            .body(Body::empty())
+            .unwrap();
+        let response = port.router().oneshot(request).await.unwrap();
+        let status = tonic::Status::from_header_map(response.headers()).unwrap();
+        assert_eq!(status.code(), Code::Unimplemented, "{path}");
+    }
+}
+
+#[tokio::test]
+async fn a_caller_that_has_heard_of_a_later_incarnation_is_refused_in_both_protocols() {
+    let port = Port::agreeable();
+    let header = taskstore_api::INCARNATION_HEADER;
+    let stats = |known: &str| {
+        http::Request::get("/v1/namespaces/n/queues/q/stats")
+            .header(header, known)
+            .body(Body::empty())
+            .unwrap()
+    };
+    for (known, status, reason) in [
+        ("1", 200, Value::Null),
+        ("2", 200, Value::Null),
+        ("3", 421, "WRONG_INCARNATION".into()),
+        ("70000", 400, "INVALID_FIELD".into()),
+    ] {
+        let (code, headers, body) = port.send(stats(known)).await;
+        assert_eq!(
+            (code.as_u16(), &body["reason"]),
+            (status, &reason),
+            "{known}"
+        );
+        assert_eq!(headers[header], "2", "every answer says which one it is");
+    }
+    let asked = |known: &'static str| {
+        let mut request = tonic::Request::new(v1::QueueStatsRequest {
+            namespace: "n".into(),
+            queue: "q".into(),
+            ..Default::default()
+        });
+        request
+            .metadata_mut()
+            .insert(header, known.parse().unwrap());
+        request
+    };
+    let answer = port.grpc().queue_stats(asked("2")).await.unwrap();
+    assert_eq!(answer.metadata().get(header).unwrap(), "2");
+    let refused = port.grpc().queue_stats(asked("3")).await.unwrap_err();
+    assert_eq!(refused.code(), tonic::Code::FailedPrecondition);
+    let details = refused.get_error_details();
+    assert_eq!(details.error_info().unwrap().reason, "WRONG_INCARNATION");
+    assert_eq!(refused.metadata().get(header).unwrap(), "2");
+}
+
+/// Builds a request that sends this many bytes and then never ends.
+fn endless(bytes: usize) -> http::Request<Body> {
+    let begun = futures::stream::once(async move { Ok::<_, Infallible>(vec![b' '; bytes]) });
+    let body = begun.chain(futures::stream::pending());
+    http::Request::post(TASKS)
+        .body(Body::from_stream(body))
+        .unwrap()
+}
+
+#[tokio::test]
+async fn requests_that_never_end_take_a_bounded_part_of_the_memory() {
+    let port = Port::new(|request| Ok(agree(request)));
+    let router = port.router();
+    let each = REQUEST_BYTES_MAX / 2;
+    let mut begun = JoinSet::new();
+    for _ in 0..REQUESTS_BYTES_MAX / each {
+        begun.spawn(router.clone().oneshot(endless(each)));
+    }
+    let task = || {
+        let body = json!({"kind": "k"}).to_string();
+        let request = http::Request::post(TASKS).body(Body::from(body));
+        router.clone().oneshot(request.unwrap())
+    };
+    // The server refuses new requests only once it has read the bytes of all endless ones.
+    while task().await.unwrap().status() != 429 {
+        tokio::task::yield_now().await;
+    }
+    begun.shutdown().await;
+    assert_eq!(task().await.unwrap().status(), 201);
+}
+
+/// A client that compresses sends its message again, in an encoding that the answer names.
+#[tokio::test]
+async fn a_refused_compressed_message_says_what_is_accepted() {
+    let port = Port::agreeable();
+    for path in ["/taskstore.v1.Tasks/Get", taskstore_api::frames::PATH] {
+        let request = http::Request::post(path)
+            .header("content-type", "application/grpc")
+            .header("grpc-encoding", "gzip");
+        let request = request.body(Body::empty()).unwrap();
+        let answer = port.router().oneshot(request).await.unwrap();
+        let headers = answer.headers();
+        let unimplemented = (Code::Unimplemented as i32).to_string();
+        assert_eq!(headers["grpc-status"], unimplemented.as_str(), "{path}");
+        assert_eq!(headers["grpc-accept-encoding"], "identity", "{path}");
+    }
+    let request = http::Request::post(TASKS).header("content-encoding", "gzip");
+    let request = request.body(vec![0x1f, 0x8b].into()).unwrap();
+    let (status, headers, problem) = port.send(request).await;
+    assert_eq!(
+        (status, &problem["reason"]),
+        (415.try_into().unwrap(), &json!("BODY_COMPRESSED"))
+    );
+    assert_eq!(headers["accept-encoding"], "identity");
+    assert!(port.seen().is_none());
+}

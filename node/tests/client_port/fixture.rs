@@ -1,0 +1,361 @@
+//! The client port in front of a fake service that records requests and gives fixed answers.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Instant;
+
+use axum::body::Body;
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use http::{Method, StatusCode};
+use http_body_util::BodyExt;
+use prost::Message as _;
+use serde_json::Value;
+use server::auth::Callers;
+use server::auth::origin_check::Sites;
+use server::handlers::dispatch::Calls;
+use service::metrics::Metrics;
+use service::request::{Error, Here, MemberView, Records, Request, Response, Schedules};
+use service::{Door, Rules};
+use state::clocks::{DelayTime, WallTime};
+use state::command::*;
+use state::encoded::Encoded;
+use state::id::{Key, Name, TaskId, Token};
+use state::numbers::NamespaceId;
+use state::record::command::{Change, Changes, Effect, Record, Write, Written};
+use state::record::effects::ExtendLease;
+use state::schedule::row::ScheduleRow;
+use state::task::queues::QueuePlace;
+use state::task::read::Page;
+use state::task::show::Shown;
+use taskstore_api::v1;
+use taskstore_api::v1::tasks_client::TasksClient;
+use tower::ServiceExt;
+
+pub type Rote = Box<dyn Fn(&Request) -> Result<Response, Error> + Send + Sync>;
+
+/// The incarnation of the answering member.
+pub const INCARNATION: u16 = 2;
+
+pub struct Fake {
+    pub rote: Rote,
+    pub seen: Mutex<VecDeque<(Request, Instant)>>,
+    pub rules: OnceLock<Rules>,
+}
+
+impl Door for Fake {
+    fn call(&self, request: Request, deadline: Instant) -> BoxFuture<'_, Result<Response, Error>> {
+        let answer = (self.rote)(&request);
+        self.seen.lock().unwrap().push_back((request, deadline));
+        Box::pin(async { answer })
+    }
+
+    fn rules(&self) -> Option<&Rules> {
+        self.rules.get()
+    }
+}
+
+pub struct Port {
+    pub door: Arc<Fake>,
+    pub metrics: Arc<Metrics>,
+    pub callers: Arc<Callers>,
+}
+
+impl Port {
+    pub fn new(rote: impl Fn(&Request) -> Result<Response, Error> + Send + Sync + 'static) -> Port {
+        let door = Arc::new(Fake {
+            rote: Box::new(rote),
+            seen: Mutex::default(),
+            rules: OnceLock::new(),
+        });
+        Port {
+            door,
+            metrics: Arc::default(),
+            callers: Arc::default(),
+        }
+    }
+
+    /// Returns a port whose service answers every request with success.
+    pub fn agreeable() -> Port {
+        Port::new(|request| Ok(agree(request)))
+    }
+
+    pub fn failing(error: Error) -> Port {
+        Port::new(move |_| Err(error.clone()))
+    }
+
+    pub fn router(&self) -> axum::Router {
+        let calls = Calls::new(self.door.clone(), self.metrics.clone());
+        let calls = calls.with_callers(self.callers.clone());
+        let sites = Sites::Http {
+            hosts: vec!["tasks.example.com".to_owned()],
+        };
+        server::router(calls, INCARNATION, sites)
+    }
+
+    pub fn grpc(&self) -> TasksClient<axum::Router> {
+        TasksClient::new(self.router())
+    }
+
+    pub fn seen(&self) -> Option<Request> {
+        self.door
+            .seen
+            .lock()
+            .unwrap()
+            .pop_front()
+            .map(|(request, _)| request)
+    }
+
+    pub async fn send(&self, request: http::Request<Body>) -> (StatusCode, http::HeaderMap, Value) {
+        let response = self.router().oneshot(request).await.unwrap();
+        let (parts, body) = response.into_parts();
+        let body = body.collect().await.unwrap().to_bytes();
+        (
+            parts.status,
+            parts.headers,
+            serde_json::from_slice(&body).unwrap(),
+        )
+    }
+
+    pub async fn http(&self, method: Method, path: &str, body: impl Into<Body>) -> (u16, Value) {
+        let request = http::Request::builder()
+            .method(method)
+            .uri(path)
+            .body(body.into())
+            .unwrap();
+        let (status, _, body) = self.send(request).await;
+        (status.as_u16(), body)
+    }
+
+    pub async fn post(&self, path: &str, body: Value) -> (u16, Value) {
+        self.http(Method::POST, path, body.to_string()).await
+    }
+}
+
+pub fn name(text: &str) -> Name {
+    Name::parse(text).unwrap()
+}
+
+pub fn found(id: &str) -> Shown {
+    let task = v1::Task {
+        namespace: "n".into(),
+        queue: "q".into(),
+        id: id.into(),
+        kind: "k".into(),
+        content_type: "text/plain".into(),
+        priority: 3,
+        lease_ms: 30_000,
+        attempts_max: 10,
+        state: v1::TaskState::Running.into(),
+        attempts: 1,
+        created_ms: 5,
+        lease_token: (1 << 48) + 9,
+        payload: Bytes::from_static(b"abc"),
+        result: Bytes::from_static(b"r"),
+        payload_bytes: 3,
+        revision: (1 << 48) + 8,
+        ..v1::Task::default()
+    };
+    Shown {
+        seq: 7,
+        task,
+        ..Shown::default()
+    }
+}
+
+pub fn record(key: &str) -> Record {
+    Record {
+        key: Key::parse(key).unwrap(),
+        value: Bytes::from_static(b"[1]"),
+        revision: (1 << 48) + 8,
+        expires_ms: 0,
+        holder: "h".into(),
+        lease_token: (1 << 48) + 7,
+        lease_ms: 9,
+    }
+}
+
+/// A schedule of every minute.
+pub fn schedule() -> ScheduleRow {
+    let definition = v1::Schedule {
+        queue: "q".into(),
+        every_ms: 60_000,
+        task: Some(v1::NewTask::default()),
+        ..Default::default()
+    };
+    ScheduleRow {
+        namespace: NamespaceId(0),
+        name: name("s"),
+        revision: (1 << 48) + 8,
+        next_ms: WallTime(120_000),
+        due_ms: DelayTime(120_000),
+        last_ms: WallTime(60_000),
+        definition: definition.encode_to_vec().into(),
+    }
+}
+
+fn written() -> Outcome {
+    Outcome::Written(Ok(Written {
+        done: true,
+        revision: (1 << 48) + 8,
+        added: vec![-1],
+        found: Vec::new(),
+    }))
+}
+
+fn queue() -> v1::Queue {
+    v1::Queue {
+        namespace: "n".into(),
+        queue: "q".into(),
+        paused: true,
+        rules: Some(v1::QueueRules {
+            running_max: 5,
+            ..v1::QueueRules::default()
+        }),
+        stats: Some(v1::QueueStatsResponse::default()),
+    }
+}
+
+pub fn agree(request: &Request) -> Response {
+    match request {
+        Request::Write(Command::Create(create)) => {
+            let created = |task: &NewTask| {
+                Ok(Created {
+                    id: task.id.clone(),
+                    revision: 1 << 60,
+                    existed: false,
+                })
+            };
+            Response::Outcome(Outcome::Created(create.tasks.iter().map(created).collect()))
+        }
+        Request::RunSchedule { id, .. } => {
+            let created = Created {
+                id: id.clone(),
+                revision: 1 << 60,
+                existed: false,
+            };
+            Response::Outcome(Outcome::Created(vec![Ok(created)]))
+        }
+        Request::Write(Command::CreateUnique(create) | Command::CreateTasks(create)) => {
+            let created = create.tasks.iter().map(|new| {
+                Ok(Created {
+                    id: new.task.id.clone(),
+                    revision: 1 << 60,
+                    existed: new.extras.unique.is_some(),
+                })
+            });
+            Response::Outcome(Outcome::Created(created.collect()))
+        }
+        Request::Write(Command::Settle(settles)) => {
+            let settled = |_: &Settle| {
+                Ok(Settled {
+                    state: TaskState::Completed,
+                    revision: 12,
+                })
+            };
+            Response::Outcome(Outcome::Settled(settles.iter().map(settled).collect()))
+        }
+        Request::Write(Command::Extend(extend) | Command::Report(extend, _)) => {
+            Response::Outcome(Outcome::Extended(Ok(extend.lease_ms)))
+        }
+        Request::Write(Command::Act(act)) => {
+            let available = |_: &TaskId| {
+                Ok(Settled {
+                    state: TaskState::Available,
+                    revision: 13,
+                })
+            };
+            let Target::Ids(ids) = &act.target else {
+                return Response::Outcome(Outcome::ActedOnAll {
+                    tasks: 12_000,
+                    next_after_seq: 0,
+                });
+            };
+            Response::Outcome(Outcome::Acted(ids.iter().map(available).collect()))
+        }
+        Request::Write(Command::SetRules(_)) => {
+            Response::Outcome(Outcome::Queue(Ok(Encoded(queue()))))
+        }
+        Request::Write(Command::Schedule(_)) => {
+            Response::Outcome(Outcome::Schedule(Ok(Some(schedule()))))
+        }
+        Request::Write(_) => Response::Outcome(Outcome::Done),
+        Request::Claim { .. } => Response::Claimed(vec![Claimed {
+            task: found("a"),
+            token: Token((1 << 48) + 9),
+            lease_ms: 30_000,
+        }]),
+        Request::Get { .. } => Response::Task(Box::new(found("a"))),
+        Request::List(_) => Response::Page(Page {
+            tasks: vec![found("a")],
+            next_after_seq: 7,
+            revision: 44,
+        }),
+        Request::QueueStats { .. } => Response::Queue(Encoded(v1::Queue {
+            stats: Some(v1::QueueStatsResponse {
+                available: 2,
+                ..Default::default()
+            }),
+            ..queue()
+        })),
+        Request::Called { request, .. } => agree(request),
+        Request::TellTime => Response::Time { unix_ms: 1 },
+        Request::GetRecords { .. } | Request::ListRecords(_) => Response::Records(Records {
+            records: vec![record("a/b")],
+            more: true,
+            revision: (1 << 48) + 9,
+        }),
+        Request::WriteRecords { .. } => Response::Outcome(written()),
+        Request::WriteEach(commands) => {
+            let each = commands.iter().map(|command| match command {
+                Command::Write(Write { effects, .. }) => match effects[..] {
+                    [Effect::Extend(ExtendLease { lease_ms, .. })] => {
+                        Outcome::Extended(Ok(lease_ms))
+                    }
+                    _ => written(),
+                },
+                command => match agree(&Request::Write(command.clone())) {
+                    Response::Outcome(outcome) => outcome,
+                    other => panic!("{other:?}"),
+                },
+            });
+            Response::Outcomes(each.collect())
+        }
+        Request::Here(Here::Read { read, .. }) => agree(read),
+        Request::Here(Here::Changes { .. }) => Response::Changes(Changes {
+            changes: vec![Change {
+                record: record("a/b"),
+                removed: false,
+            }],
+            revision: (1 << 48) + 8,
+            last_key: None,
+            more: false,
+        }),
+        Request::ListQueues(_) => {
+            let queues = vec![v1::ListedQueue {
+                namespace: "n".into(),
+                queue: "q".into(),
+                stats: Some(v1::QueueStatsResponse::default()),
+                ..Default::default()
+            }];
+            let next = Some(QueuePlace {
+                namespace: "n".into(),
+                queue: "r".into(),
+            });
+            Response::Queues(queues.into_iter().map(Encoded).collect(), next)
+        }
+        Request::GetQueue { .. } | Request::DeleteQueue { .. } => Response::Queue(Encoded(queue())),
+        Request::ListMembers => Response::Members(vec![MemberView {
+            id: 1,
+            name: "m-1".into(),
+            is_voter: true,
+            said: None,
+        }]),
+        Request::ListSchedules(_) => Response::Schedules(Schedules {
+            schedules: vec![schedule()],
+            next: Some(name("s-2")),
+        }),
+    }
+}
+
+pub const TASKS: &str = "/v1/namespaces/n/queues/q/tasks";
