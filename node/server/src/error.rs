@@ -42,49 +42,49 @@ macro_rules! cases {
 }
 
 cases! {
-    InvalidField: InvalidArgument, 400, "INVALID_FIELD", "a field is malformed or out of bounds";
-    TooLarge: InvalidArgument, 413, "TOO_LARGE", "larger than the store takes";
-    PageTokenInvalid: InvalidArgument, 400, "PAGE_TOKEN_INVALID", "not a page token of this list";
-    IdTooOld: InvalidArgument, 400, "ID_TOO_OLD", "the time in the id is too long ago";
-    TaskNotFound: NotFound, 404, "TASK_NOT_FOUND", "no such task";
-    Duplicate: AlreadyExists, 409, "DUPLICATE", "the id is taken by another task";
-    LeaseLost: FailedPrecondition, 409, "LEASE_LOST", "the lease is no longer held";
-    QueueFull: ResourceExhausted, 429, "QUEUE_FULL", "the store is full";
-    Quota: ResourceExhausted, 429, "QUOTA", "too much work in flight";
+    InvalidField: InvalidArgument, 400, "INVALID_FIELD", "invalid field";
+    TooLarge: InvalidArgument, 413, "TOO_LARGE", "request too large";
+    PageTokenInvalid: InvalidArgument, 400, "PAGE_TOKEN_INVALID", "invalid page token";
+    IdTooOld: InvalidArgument, 400, "ID_TOO_OLD", "the timestamp in the id is too old";
+    TaskNotFound: NotFound, 404, "TASK_NOT_FOUND", "task not found";
+    Duplicate: AlreadyExists, 409, "DUPLICATE", "a different task has this id";
+    LeaseLost: FailedPrecondition, 409, "LEASE_LOST", "lease lost";
+    QueueFull: ResourceExhausted, 429, "QUEUE_FULL", "the queue or store is full";
+    Quota: ResourceExhausted, 429, "QUOTA", "too many requests";
     DiskHighWater: ResourceExhausted, 507, "DISK_HIGH_WATER", "a voter's disk is nearly full";
-    FeatureNotActive: Unimplemented, 501, "FEATURE_NOT_ACTIVE", "not active in this cluster";
-    TaskDiscarded: AlreadyExists, 409, "TASK_DISCARDED", "the task was there already, and was discarded";
-    TaskCancelled: AlreadyExists, 409, "TASK_CANCELLED", "the task was there already, and was cancelled";
-    WrongState: FailedPrecondition, 409, "WRONG_STATE", "the state of the task does not allow it";
-    PayloadGone: FailedPrecondition, 409, "PAYLOAD_GONE", "the store no longer has the payload";
-    NoLeader: Unavailable, 503, "NO_LEADER", "no leader; nothing was done";
-    NotReady: Unavailable, 503, "NOT_READY", "not ready; nothing was done";
-    OutcomeUnknown: DeadlineExceeded, 504, "OUTCOME_UNKNOWN", "it may or may not have been done";
-    RequestIdReused: InvalidArgument, 422, "REQUEST_ID_REUSED", "the request id belongs to another write";
-    NotANumber: FailedPrecondition, 409, "NOT_A_NUMBER", "the value is no decimal number";
-    Compacted: OutOfRange, 410, "COMPACTED", "changes since that revision are no longer known";
+    FeatureNotActive: Unimplemented, 501, "FEATURE_NOT_ACTIVE", "feature not available";
+    TaskDiscarded: AlreadyExists, 409, "TASK_DISCARDED", "the task already exists and was discarded";
+    TaskCancelled: AlreadyExists, 409, "TASK_CANCELLED", "the task already exists and was cancelled";
+    WrongState: FailedPrecondition, 409, "WRONG_STATE", "not allowed in the current state";
+    PayloadGone: FailedPrecondition, 409, "PAYLOAD_GONE", "the payload is no longer stored";
+    NoLeader: Unavailable, 503, "NO_LEADER", "no leader";
+    NotReady: Unavailable, 503, "NOT_READY", "member not ready";
+    OutcomeUnknown: DeadlineExceeded, 504, "OUTCOME_UNKNOWN", "the request may or may not have been applied";
+    RequestIdReused: InvalidArgument, 422, "REQUEST_ID_REUSED", "a different transaction has this request id";
+    NotANumber: FailedPrecondition, 409, "NOT_A_NUMBER", "the value is not a decimal number";
+    Compacted: OutOfRange, 410, "COMPACTED", "the revision has been compacted";
     /// HTTP only, as are the next two: the record of the path does not exist.
-    RecordNotFound: NotFound, 404, "RECORD_NOT_FOUND", "no such record";
-    RevisionMismatch: FailedPrecondition, 412, "REVISION_MISMATCH", "the record has changed; nothing was done";
-    LeaseHeld: FailedPrecondition, 409, "LEASE_HELD", "another holder has leased the record; nothing was done";
-    ScheduleNotFound: NotFound, 404, "SCHEDULE_NOT_FOUND", "no such schedule";
+    RecordNotFound: NotFound, 404, "RECORD_NOT_FOUND", "record not found";
+    RevisionMismatch: FailedPrecondition, 412, "REVISION_MISMATCH", "revision mismatch";
+    LeaseHeld: FailedPrecondition, 409, "LEASE_HELD", "the record is leased by another holder";
+    ScheduleNotFound: NotFound, 404, "SCHEDULE_NOT_FOUND", "schedule not found";
     /// The caller has seen a later incarnation than this member's.
-    WrongIncarnation: FailedPrecondition, 421, "WRONG_INCARNATION", "a member of an earlier incarnation; nothing was done";
+    WrongIncarnation: FailedPrecondition, 421, "WRONG_INCARNATION", "the member belongs to an earlier incarnation";
     /// A browser sent it for another site than the store's page, or to a name that may be that of a website.
-    OtherSite: PermissionDenied, 403, "OTHER_SITE", "sent for another site; nothing was done";
-    TokenMissing: Unauthenticated, 401, "TOKEN_MISSING", "the store has to know who calls; nothing was done";
-    TokenExpired: Unauthenticated, 401, "TOKEN_EXPIRED", "the token has ended; nothing was done";
-    TokenInvalid: Unauthenticated, 401, "TOKEN_INVALID", "the token is refused; nothing was done";
+    OtherSite: PermissionDenied, 403, "OTHER_SITE", "cross-site request rejected";
+    TokenMissing: Unauthenticated, 401, "TOKEN_MISSING", "authentication required";
+    TokenExpired: Unauthenticated, 401, "TOKEN_EXPIRED", "token expired";
+    TokenInvalid: Unauthenticated, 401, "TOKEN_INVALID", "invalid token";
     /// No rule of the store allows it.
-    NotAllowed: PermissionDenied, 403, "NOT_ALLOWED", "no rule of the store allows it; nothing was done";
+    NotAllowed: PermissionDenied, 403, "NOT_ALLOWED", "permission denied";
     /// HTTP only: nothing is served under this path.
-    PathNotFound: Unimplemented, 404, "PATH_NOT_FOUND", "nothing is served here";
+    PathNotFound: Unimplemented, 404, "PATH_NOT_FOUND", "path not found";
     /// HTTP only: the path does not accept this method.
-    MethodNotAllowed: Unimplemented, 405, "METHOD_NOT_ALLOWED", "the path does not accept this method";
+    MethodNotAllowed: Unimplemented, 405, "METHOD_NOT_ALLOWED", "method not allowed";
     /// HTTP only: the body is compressed.
-    BodyCompressed: Unimplemented, 415, "BODY_COMPRESSED", "the store takes no compressed body";
+    BodyCompressed: Unimplemented, 415, "BODY_COMPRESSED", "compressed bodies are not supported";
     /// A defect of the store itself.
-    Internal: Internal, 500, "INTERNAL", "a defect of the store";
+    Internal: Internal, 500, "INTERNAL", "internal error";
 }
 
 impl Case {
@@ -93,7 +93,7 @@ impl Case {
     }
 
     pub fn status(self) -> StatusCode {
-        StatusCode::from_u16(self.row().1).expect("the table holds valid statuses")
+        StatusCode::from_u16(self.row().1).expect("the table has valid status codes")
     }
 
     pub fn reason(self) -> &'static str {
@@ -162,7 +162,7 @@ impl Problem {
 
     /// Returns the error for something that is compressed.
     pub fn compressed(case: Case, what: &str) -> Problem {
-        let detail = format!("{what} is compressed, and the store takes only what is not");
+        let detail = format!("{what} is compressed, which the store does not support");
         Problem::new(case, detail).fact(ACCEPTED, "identity")
     }
 

@@ -21,7 +21,7 @@ pub struct Health {
 
 pub fn router(health: Health) -> axum::Router {
     axum::Router::new()
-        .route("/live", get(|| async { "the runtime ticks\n" }))
+        .route("/live", get(|| async { "ok\n" }))
         .route("/ready", get(ready))
         .route("/metrics", get(metrics))
         .with_state(health)

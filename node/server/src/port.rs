@@ -37,7 +37,7 @@ pub fn shown(token: Option<Token>, connection: &OfConnection) -> Shown {
 pub fn with_timeout<T>(
     request: impl Future<Output = ApiResult<T>>,
 ) -> impl Future<Output = ApiResult<T>> {
-    let detail = "the request took too long and was given up";
+    let detail = "the request timed out and may or may not have been applied";
     let timed_out = move |_| Err(Problem::new(Case::OutcomeUnknown, detail));
     tokio::time::timeout(GIVE_UP, request).map(move |result| result.unwrap_or_else(timed_out))
 }
@@ -61,6 +61,6 @@ pub fn check_incarnation(own: u16, known: u32) -> Result<(), Problem> {
     if known <= own.into() {
         return Ok(());
     }
-    let detail = format!("this member is of incarnation {own}, and the store has reached {known}");
+    let detail = format!("this member is at incarnation {own}, but the store has reached {known}");
     Err(Problem::new(Case::WrongIncarnation, detail).fact("incarnation", own))
 }

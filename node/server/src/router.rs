@@ -131,7 +131,7 @@ async fn whole(response: Response) -> Result<http::Response<Bytes>, Problem> {
         Ok(whole) => Ok(http::Response::from_parts(head, whole.to_bytes())),
         Err(_) => Err(Problem::new(
             Case::Internal,
-            "the answer could not be written",
+            "failed to encode the response",
         )),
     }
 }

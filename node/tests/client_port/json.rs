@@ -89,12 +89,12 @@ async fn a_body_that_cannot_be_read_is_refused_with_place_and_cause() {
         (
             b"{\"id\": \"a\", // mine\n}".to_vec(),
             "body",
-            "line 1 column 13: JSON has no comments",
+            "line 1 column 13: JSON does not allow comments",
         ),
         (
             b"{\n  \"priority\": /* low */ 9}".to_vec(),
             "priority",
-            "no comments",
+            "not allow comments",
         ),
         (
             br#"{"id": "a",}"#.to_vec(),
@@ -117,7 +117,7 @@ async fn a_body_that_cannot_be_read_is_refused_with_place_and_cause() {
             "payload",
             "or plain JSON as json",
         ),
-        (deep.into_bytes(), "json", "nested deeper than 50 times"),
+        (deep.into_bytes(), "json", "nested deeper than 50 levels"),
     ];
     for (body, field, cause) in table {
         let shown = String::from_utf8_lossy(&body).into_owned();

@@ -407,7 +407,7 @@ async fn errors_do_not_echo_long_input() {
         .header("host", format!("{medium}.example"));
     for (request, kept) in [
         (post(json!({&long: 1})), "expected one of id"),
-        (post(json!({"priority": long})), "expected a whole number"),
+        (post(json!({"priority": long})), "expected an integer"),
         (get(format!("/{medium}")), "PATH_NOT_FOUND"),
         (get(format!("{TASKS}?{medium}=1")), "is not a parameter"),
         (get(format!("{TASKS}?view={medium}")), "expected one of"),

@@ -44,7 +44,7 @@ pub fn backup(
     let reports = member
         .backups
         .start(running, target, order)
-        .ok_or_else(|| Status::unavailable("another backup of this member is under way"))?;
+        .ok_or_else(|| Status::unavailable("another backup is in progress on this member"))?;
     Ok(Box::pin(reports.map_err(status)))
 }
 

@@ -152,7 +152,7 @@ impl Admin for AdminService {
         let term = consensus.metrics().current_term;
         if request.expected_term != 0 && term != request.expected_term {
             return Err(Status::aborted(format!(
-                "expected_term is {}, the term is {term}",
+                "expected term {}, but the current term is {term}",
                 request.expected_term
             )));
         }

@@ -132,7 +132,10 @@ impl Callers {
                 0 => None,
                 TOKEN_CHARS_MIN.. => Some((Token::new(&text), name)),
                 _ => {
-                    tracing::warn!(name, "a token has less than {TOKEN_CHARS_MIN} characters");
+                    tracing::warn!(
+                        name,
+                        "ignoring a token shorter than {TOKEN_CHARS_MIN} characters"
+                    );
                     None
                 }
             }
@@ -151,7 +154,7 @@ impl Callers {
             (None, Some(name)) => Ok(Caller::Certificate(name.clone())),
             (None, None) => Err(Problem::new(
                 Case::TokenMissing,
-                "this store has to know who calls: send a token, as Authorization: Bearer …",
+                "authentication required: send a token in the header `Authorization: Bearer TOKEN`",
             )),
         }
     }

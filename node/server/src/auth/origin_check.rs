@@ -97,14 +97,14 @@ fn is_own(host: &str, hosts: &[String]) -> bool {
 
 fn other_site() -> Problem {
     let detail =
-        "a browser sent this for another site; only the store's own page may change something";
+        "cross-site request rejected: in a browser, only the store's own web UI may make changes";
     Problem::new(Case::OtherSite, detail)
 }
 
 fn unknown(host: &str) -> Problem {
     let detail = format!(
-        "a browser sent this to {host}, which may be the name of a website; if it is that of this store, start it with \
-         --host {host}"
+        "browser request to unknown host {host} rejected to prevent DNS rebinding; if this is the store's hostname, \
+         start it with --host {host}"
     );
     Problem::new(Case::OtherSite, detail).fact("host", host)
 }

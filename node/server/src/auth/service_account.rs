@@ -31,19 +31,26 @@ impl From<Refused> for Problem {
     fn from(refused: Refused) -> Problem {
         let why = match refused {
             Refused::Expired => {
-                return Problem::new(Case::TokenExpired, "the token has ended; read it again");
+                return Problem::new(
+                    Case::TokenExpired,
+                    "the token has expired; load a fresh one",
+                );
             }
-            Refused::Malformed => "it is neither one of the store's Secret nor of a ServiceAccount",
-            Refused::OtherIssuer => "another Kubernetes cluster has issued it",
-            Refused::UnknownKey(_) => "it is signed with a key that the API server does not show",
-            Refused::BadSignature => "its signature is wrong",
-            Refused::OtherAudience => "it is for another audience than this store",
-            Refused::NoEnd => "it has no end; ask for one with an audience and an end",
-            Refused::LongLife => "it lives for more than 24 hours",
+            Refused::Malformed => {
+                "it is not in the store's Secret and is not a ServiceAccount token"
+            }
+            Refused::OtherIssuer => "it was issued by another Kubernetes cluster",
+            Refused::UnknownKey(_) => "its signing key is not in the API server's JWKS",
+            Refused::BadSignature => "signature verification failed",
+            Refused::OtherAudience => "its audience does not match this store",
+            Refused::NoEnd => {
+                "it has no expiration; request a token with an audience and an expiration"
+            }
+            Refused::LongLife => "its lifetime exceeds 24 hours",
             Refused::NotYet => "it is not valid yet",
-            Refused::NoAccount => "it is not of a ServiceAccount",
+            Refused::NoAccount => "its subject is not a ServiceAccount",
         };
-        Problem::new(Case::TokenInvalid, format!("the token is refused: {why}"))
+        Problem::new(Case::TokenInvalid, format!("invalid token: {why}"))
     }
 }
 

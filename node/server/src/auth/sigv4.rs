@@ -33,7 +33,7 @@ impl<'a> Signature<'a> {
         signature.ok_or_else(|| {
             Problem::new(
                 Case::TokenMissing,
-                "this store has to know who calls: sign the request, with the name of a token as the access key \
+                "authentication required: sign the request with a token's name as the access key \
                  and the token as the secret key",
             )
         })
@@ -56,8 +56,7 @@ impl<'a> Signature<'a> {
             .and_then(|ms| u64::try_from(ms).ok())
             .is_some_and(|ms| ms.abs_diff(now_ms) <= APART_MS_MAX);
         if !is_recent {
-            let detail =
-                "the signature is refused: its time is more than 15 minutes from that of the store";
+            let detail = "invalid signature: its timestamp differs from the store's clock by more than 15 minutes";
             return Err(Problem::new(Case::TokenExpired, detail));
         }
         let hash = sha256_hex(self.request(head, body).as_bytes());
@@ -133,7 +132,8 @@ fn value(headers: &HeaderMap, uri: &Uri, name: &str) -> String {
 
 /// Returns the error for a wrong signature, which does not tell whether the access key exists.
 pub fn refused() -> Problem {
-    let detail = "the signature is refused: the access key is the name of a token, and the secret key the token";
+    let detail =
+        "invalid signature: use a token's name as the access key and the token as the secret key";
     Problem::new(Case::TokenInvalid, detail)
 }
 

@@ -28,8 +28,8 @@ pub fn refuse_idempotency_key(headers: &HeaderMap) -> Result<(), Problem> {
     if !headers.contains_key(IDEMPOTENCY_KEY) {
         return Ok(());
     }
-    let detail = "Idempotency-Key is only for writes of records over HTTP; a create is safe to retry by its id, a \
-                  settle by its lease token, a claim by its claim id, a write over gRPC by its request_id";
+    let detail = "Idempotency-Key applies only to record writes over HTTP; a create is idempotent by its id, a \
+                  settle by its lease token, a claim by its claim id, and a gRPC transaction by its request_id";
     Err(Problem::new(Case::FeatureNotActive, detail))
 }
 
@@ -92,7 +92,7 @@ pub async fn answer(
 }
 
 pub fn known(operation: Option<&'static Operation>) -> Result<&'static Operation, Problem> {
-    operation.ok_or_else(|| Problem::new(Case::PathNotFound, "there is no such gRPC method"))
+    operation.ok_or_else(|| Problem::new(Case::PathNotFound, "unknown gRPC method"))
 }
 
 pub fn refuse_compression(headers: &HeaderMap) -> Result<(), Problem> {
@@ -110,7 +110,10 @@ fn message(body: Bytes) -> Result<Bytes, Problem> {
     frames.push(body);
     match frames.next_bytes() {
         Ok(Some(message)) if frames.is_empty() => Ok(message),
-        Ok(_) => Err(Problem::field("message", "must be one whole message")),
+        Ok(_) => Err(Problem::field(
+            "message",
+            "must be exactly one complete message",
+        )),
         Err(malformed) => Err(Problem::field(
             "message",
             format!("is malformed: {malformed}"),

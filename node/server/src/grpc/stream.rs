@@ -50,7 +50,7 @@ pub fn connect(front: &Arc<Front>, request: Request) -> Result<Response, Problem
     let connection = OfConnection::of(&request);
     let Some(stream) = connection.begin_stream() else {
         // With this code, callers make their calls one by one.
-        let detail = format!("over the bound: {STREAMS_MAX} streams on one connection");
+        let detail = format!("limit exceeded: {STREAMS_MAX} call streams per connection");
         return Err(Problem::new(Case::FeatureNotActive, detail));
     };
     let (answers, ready) = mpsc::channel(STREAM_CALLS_MAX + STREAM_REFUSALS_MAX);
@@ -139,7 +139,9 @@ impl Talk {
                     break;
                 }
                 if by_number.contains_key(&call.number) {
-                    end = Some(Problem::field("number", "is that of a running call").into());
+                    end = Some(
+                        Problem::field("number", "is already used by a call in flight").into(),
+                    );
                     break;
                 }
                 if is_stopping {
@@ -148,7 +150,9 @@ impl Talk {
                     continue;
                 }
                 let Some(share) = self.connection.begin_call() else {
-                    let bound = format!("over the bound: {STREAM_CALLS_MAX} calls at a time");
+                    let bound = format!(
+                        "limit exceeded: {STREAM_CALLS_MAX} calls in flight per connection"
+                    );
                     let problem = Problem::new(Case::Quota, bound).retry_after_ms(RETRY_MS);
                     self.refuse(call.number, problem, place);
                     continue;

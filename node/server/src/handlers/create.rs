@@ -16,7 +16,7 @@ use state::task::carried::{self, Carried};
 use state::validate::{Fields, REQUEST, each};
 
 pub fn create(request: v1::CreateRequest, arrival: Arrival) -> ApiResult<Request> {
-    let missing = || REQUEST.invalid("task", "must be given");
+    let missing = || REQUEST.invalid("task", "is required");
     let task = request.task.ok_or_else(missing)?;
     let (namespace, queue) = place(&request.namespace, &request.queue)?;
     let tasks = vec![new_task(REQUEST, task, arrival)?];
@@ -48,7 +48,7 @@ fn create_all(namespace: Name, queue: Name, tasks: Vec<Creation>, arrival: Arriv
 pub fn labels(at: Fields, labels: &[String]) -> ApiResult<()> {
     let is_malformed = |label: &String| label.is_empty() || label.contains(',');
     if labels.iter().any(is_malformed) {
-        let bound = "must have no empty text, and none with a comma";
+        let bound = "must not be empty strings or contain commas";
         return Err(at.invalid("labels", bound).into());
     }
     Ok(())
@@ -57,12 +57,14 @@ pub fn labels(at: Fields, labels: &[String]) -> ApiResult<()> {
 /// Checks a new task that is within its bounds, and gives it what its caller has left out.
 pub fn new_task(at: Fields, mut task: v1::NewTask, arrival: Arrival) -> ApiResult<Creation> {
     if task.unique_key.is_empty() && (task.unique_running || task.replace) {
-        return Err(at.invalid("unique_key", "must be given, too").into());
+        return Err(at
+            .invalid("unique_key", "is required with unique_running or replace")
+            .into());
     }
     if !task.parent.is_empty() {
         at.task_id("parent", &task.parent)?;
         if task.parent == task.id {
-            return Err(at.invalid("parent", "must be another task").into());
+            return Err(at.invalid("parent", "must not be the task itself").into());
         }
     }
     labels(at, &task.labels)?;

@@ -180,7 +180,12 @@ impl Calls {
         let calls = self.clone();
         let call = async move { (operation.serve)(&calls, request, patience).await };
         let served = AbortOnDropHandle::new(tokio::spawn(call)).await;
-        served.unwrap_or_else(|_| Err(Problem::new(Case::Internal, "the call was broken off")))
+        served.unwrap_or_else(|_| {
+            Err(Problem::new(
+                Case::Internal,
+                "the request handler was aborted",
+            ))
+        })
     }
 
     /// Makes a call. Encoded new tasks stand beside the request, and carried fields of tasks beside the answer.
@@ -288,7 +293,7 @@ fn waits_for_a_change(request: &Request, wait_ms: u64) -> bool {
 
 /// Returns the error for a request that began before the store had rules, so that nobody has asked who calls.
 fn rules_are_new() -> Problem {
-    let detail = "the store has just got rules of who may do what; send it again";
+    let detail = "authorization was just enabled; retry the request";
     Problem::new(Case::NotReady, detail).retry_after_ms(RULES_RETRY_MS)
 }
 

@@ -63,9 +63,7 @@ pub fn read_name(token: &str, namespace: &Name) -> Result<String, Problem> {
 }
 
 fn refused(same: &str) -> Problem {
-    let detail = format!(
-        "page_token is not valid for this list: it must come from a list of the same {same}"
-    );
+    let detail = format!("invalid page_token: it must come from a request with the same {same}");
     Problem::new(Case::PageTokenInvalid, detail)
 }
 

@@ -48,19 +48,18 @@ fn change(namespace: &str, queue: &str, change: RulesChange) -> ApiResult<Reques
 fn check(rules: &v1::QueueRules) -> ApiResult<()> {
     if rules.keep_ms != 0 && rules.keep_ms < FINISHED_AGE_MS_MIN {
         let bound = format!(
-            "must be {FINISHED_AGE_MS_MIN} at least, so that a caller who got no answer still finds the result, and \
-             is {}",
+            "must be at least {FINISHED_AGE_MS_MIN}, so that a retried request still finds the result, got {}",
             rules.keep_ms
         );
         return Err(REQUEST.invalid("keep_ms", bound).into());
     }
     if rules.starts_per_ms != 0 && rules.starts_max == 0 {
-        let bound = "must be given beside starts_per_ms";
+        let bound = "is required with starts_per_ms";
         return Err(REQUEST.invalid("starts_max", bound).into());
     }
     let first_ms = rules.retry_ms_first;
     if rules.retry_ms_max != 0 && first_ms > rules.retry_ms_max {
-        let bound = format!("must be {} at most, as retry_ms_max is", rules.retry_ms_max);
+        let bound = format!("must not exceed retry_ms_max ({})", rules.retry_ms_max);
         return Err(REQUEST.invalid("retry_ms_first", bound).into());
     }
     Ok(())

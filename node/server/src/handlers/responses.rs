@@ -24,11 +24,8 @@ pub(crate) use fitting;
 
 /// Logs and returns the error for an answer that does not fit the request.
 pub fn misfit(answer: &impl fmt::Debug) -> Problem {
-    tracing::error!(?answer, "the service's answer does not fit the request");
-    Problem::new(
-        Case::Internal,
-        "the store's answer does not fit the request",
-    )
+    tracing::error!(?answer, "unexpected response from the service");
+    Problem::new(Case::Internal, "unexpected response from the service")
 }
 
 fn one<T>(results: Vec<T>) -> ApiResult<T> {
@@ -37,7 +34,7 @@ fn one<T>(results: Vec<T>) -> ApiResult<T> {
         (Some(result), None) => Ok(result),
         _ => Err(Problem::new(
             Case::Internal,
-            "the store returned a wrong number of results",
+            "unexpected number of results from the service",
         )),
     }
 }

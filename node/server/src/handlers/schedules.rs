@@ -100,7 +100,7 @@ pub fn set(request: v1::SetScheduleRequest, arrival: Arrival) -> Asked<impl Repl
         next_ms: 0,
     };
     Ok((change(Change::Set(set)), move |response| {
-        let missing = || Problem::new(Case::Internal, "the store has set no schedule");
+        let missing = || Problem::new(Case::Internal, "the service returned no schedule");
         let row = changed(response)?.ok_or_else(missing)?;
         Ok(shown(&request.namespace, &row))
     }))
@@ -114,7 +114,7 @@ fn check_template(task: &v1::NewTask, arrival: Arrival) -> ApiResult<()> {
         ("parent", task.parent.is_empty()),
     ] {
         if !is_empty {
-            let bound = "must not be given: each tick has its own task";
+            let bound = "must not be set in a schedule, because it cannot apply to every run";
             return Err(REQUEST.invalid(field, bound).into());
         }
     }

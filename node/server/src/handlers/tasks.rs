@@ -52,7 +52,7 @@ pub fn extend(at: Fields, request: v1::ExtendRequest) -> ApiResult<Command> {
             })
         }
         _ if !request.progress.is_empty() => {
-            let bound = "must be empty for the lease of a record";
+            let bound = "must be empty for a record lease";
             Err(at.invalid("progress", bound).into())
         }
         (namespace, held) => Ok(records::extend(namespace, held, lease_ms)),
@@ -159,7 +159,7 @@ pub fn act(request: v1::ActRequest) -> ApiResult<Request> {
     };
     let target = match request.filter {
         Some(_) if !request.ids.is_empty() => {
-            let bound = "must be empty beside a filter";
+            let bound = "cannot be combined with filter";
             return Err(REQUEST.invalid("ids", bound).into());
         }
         Some(filter) => self::filter(filter, action)?,
@@ -207,9 +207,11 @@ pub fn one_settle(settle: Settle) -> Request {
 
 /// Checks the lease on a task.
 pub fn lease(at: Fields, lease: Option<v1::Lease>) -> ApiResult<Lease> {
-    let lease = lease.ok_or_else(|| at.invalid("lease", "must be given"))?;
+    let lease = lease.ok_or_else(|| at.invalid("lease", "is required"))?;
     if !lease.key.is_empty() {
-        return Err(at.invalid("key", "names no task").into());
+        return Err(at
+            .invalid("key", "must be empty: this operation takes a task lease")
+            .into());
     }
     if lease.lease_token == 0 {
         let bound = "must be the lease token of a claim";
@@ -280,7 +282,7 @@ pub fn view(view: i32) -> ApiResult<v1::View> {
         Ok(v1::View::Unspecified) => Ok(v1::View::Basic),
         Ok(view) => Ok(view),
         Err(_) => {
-            let bound = format!("must be BASIC or FULL, and is number {view}");
+            let bound = format!("must be BASIC or FULL, got {view}");
             Err(REQUEST.invalid("view", bound).into())
         }
     }
@@ -289,14 +291,14 @@ pub fn view(view: i32) -> ApiResult<v1::View> {
 fn selection(at: Fields, states: &[i32], labels: Vec<String>) -> ApiResult<Selection> {
     create::labels(at, &labels)?;
     if states.len() > TaskState::ALL.len() {
-        let bound = "must name each state once at most";
+        let bound = "must not contain duplicates";
         return Err(REQUEST.invalid("states", bound).into());
     }
     let checked = each("states", states, |at, number| {
         let mut all = TaskState::ALL.into_iter();
         let state = all.find(|state| v1::TaskState::from(*state) as i32 == *number);
         state.ok_or_else(|| {
-            let bound = format!("must be a state of a task, and is number {number}");
+            let bound = format!("must be a task state, got {number}");
             at.invalid("", bound)
         })
     });

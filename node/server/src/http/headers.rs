@@ -34,7 +34,7 @@ pub fn put(of: &Message, headers: &HeaderMap, asked: &mut Vec<u8>) -> Result<(),
     if let (Some(field), Some(key)) = (of.field("request_id"), headers.get(IDEMPOTENCY_KEY)) {
         let key = text(IDEMPOTENCY_KEY, key)?;
         if key.is_empty() || json::has(asked, field.number) {
-            let bound = "must not be empty, nor be given beside a request_id";
+            let bound = "must not be empty or combined with request_id";
             return Err(Problem::field(IDEMPOTENCY_KEY, bound));
         }
         field.put(Value::Bytes(key.as_bytes()), asked);
@@ -51,12 +51,12 @@ pub fn put(of: &Message, headers: &HeaderMap, asked: &mut Vec<u8>) -> Result<(),
         })?,
         (None, Some(etag)) if etag == "*" => 0,
         (None, Some(_)) => {
-            let bound = "must be *, which stands for no record";
+            let bound = "must be *, meaning that the record must not exist";
             return Err(Problem::field(IF_NONE_MATCH.as_str(), bound));
         }
     };
     if if_match.is_some() && if_none.is_some() || json::has(asked, field.number) {
-        let bound = "must be given once at most, as a header or as a parameter";
+        let bound = "must be set only once, as a header or as a parameter";
         return Err(Problem::field("if_revision", bound));
     }
     field.put(Value::Number(revision), asked);
@@ -71,7 +71,7 @@ pub fn is_compressed(headers: &HeaderMap) -> bool {
 
 fn text<'a>(name: &str, value: &'a HeaderValue) -> Result<&'a str, Problem> {
     let text = value.to_str();
-    text.map_err(|_| Problem::field(name, "must be of visible ASCII characters"))
+    text.map_err(|_| Problem::field(name, "must contain only visible ASCII characters"))
 }
 
 /// Reads the revision in an ETag, whether it is marked as weak or not.

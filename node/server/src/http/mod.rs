@@ -78,7 +78,7 @@ pub async fn answer(
         }
         None => {
             let shown = Shown::new(operation.answer, &answer, with_bytes);
-            let json = serde_json::to_vec(&shown).expect("answers hold nothing that JSON cannot");
+            let json = serde_json::to_vec(&shown).expect("responses serialize to JSON");
             respond(status(operation, &answer), "application/json", json.into())
         }
     };
@@ -131,7 +131,7 @@ fn query(query: &str) -> Result<Vec<(String, String)>, Problem> {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
         let (name, value) = (decode(name)?, decode(value)?);
         if parameters.iter().any(|(before, _)| *before == name) {
-            return Err(Problem::field(name, "must be given once at most"));
+            return Err(Problem::field(name, "must not be repeated"));
         }
         parameters.push((name, value));
     }
@@ -141,7 +141,7 @@ fn query(query: &str) -> Result<Vec<(String, String)>, Problem> {
 fn decode(text: &str) -> Result<String, Problem> {
     let spaced = text.replace('+', " ");
     let decoded = String::from_utf8(percent_decode_str(&spaced).collect());
-    decoded.map_err(|_| Problem::field("query", "must be UTF-8 once percent-decoded"))
+    decoded.map_err(|_| Problem::field("query", "must be valid UTF-8 after percent-decoding"))
 }
 
 fn respond(status: StatusCode, content_type: &'static str, body: Body) -> Response {

@@ -53,10 +53,10 @@ fn problem() -> Value {
             "type": {"type": "string"},
             "title": {"type": "string"},
             "status": {"type": "integer"},
-            "detail": {"type": "string", "description": "What happened, for people."},
-            "reason": {"type": "string", "description": "What happened, for programs, such as LEASE_LOST."},
-            "field": {"type": "string", "description": "The field at fault."},
-            "bound": {"type": "string", "description": "The rule that the field breaks."},
+            "detail": {"type": "string", "description": "A human-readable description of the error."},
+            "reason": {"type": "string", "description": "A stable, machine-readable error code, such as LEASE_LOST."},
+            "field": {"type": "string", "description": "The invalid field."},
+            "bound": {"type": "string", "description": "The constraint or limit that was violated."},
         },
         "required": ["type", "title", "status", "detail", "reason"],
     })
@@ -132,10 +132,10 @@ impl Schemas {
         }
         let same = headers::of_request(operation.request);
         parameters.extend(same.map(|(header, field)| {
-            header_parameter(header, &format!("Says the same as `{}`.", field.name))
+            header_parameter(header, &format!("Alternative to `{}`.", field.name))
         }));
         if http::may_be_known(operation, route) {
-            let about = "The ETags that you have. The answer to a record with one of them is 304.";
+            let about = "ETags of cached copies. If one matches the record, the response is 304.";
             parameters.push(header_parameter("If-None-Match", about));
         }
         call["parameters"] = parameters.into();
@@ -146,26 +146,27 @@ impl Schemas {
         let answer = operation.answer;
         let schema = self.message(answer, Part::Answer);
         let mut done = json!({
-            "description": "Done.",
+            "description": "Success.",
             "content": {"application/json": {"schema": schema}},
         });
         if http::raw(operation).is_some() {
             done["content"]["application/octet-stream"] = json!({});
         }
         if http::revision_of_record(operation, route).is_some() {
-            let about = "The revision of the record. An ETag that is weak does not change when a lease is extended.";
+            let about =
+                "The revision of the record. A weak ETag does not change when a lease is extended.";
             done["headers"] = json!({"ETag": {"schema": {"type": "string"}, "description": about}});
         }
         let refused = json!({"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}});
         let mut responses = json!({
-            "default": {"description": "Refused, or the outcome is unknown.", "content": refused},
+            "default": {"description": "The request was rejected, or its outcome is unknown.", "content": refused},
         });
         if answer.field("existed").is_some() {
             responses["201"] = done.clone();
             responses["201"]["description"] = "Created.".into();
         }
         if http::may_be_known(operation, route) {
-            let about = "The record still has the revision that you know.";
+            let about = "Not modified.";
             responses["304"] = json!({"description": about, "headers": done["headers"]});
         }
         responses["200"] = done;
@@ -202,7 +203,10 @@ impl Schemas {
                 required.push(field.name);
             }
             if let Kind::Bytes { plain } = &field.kind {
-                let about = format!("The same as `{}`, as plain JSON.", field.name);
+                let about = format!(
+                    "Alternative to `{}`: plain JSON instead of Base64.",
+                    field.name
+                );
                 members.insert(plain.to_string(), json!({"description": about}));
             }
         }

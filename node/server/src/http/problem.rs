@@ -33,7 +33,7 @@ impl IntoResponse for Problem {
         if let Some(record) = self.record {
             let encoded = record.encode_to_vec();
             let shown = Shown::new(protocol::message("Record"), &encoded, true);
-            let shown = serde_json::to_value(shown).expect("records hold nothing that JSON cannot");
+            let shown = serde_json::to_value(shown).expect("records serialize to JSON");
             body.insert("record".into(), shown);
         }
         let mut response = Response::new(Value::Object(body).to_string().into());

@@ -42,7 +42,7 @@ pub fn route(method: &Method, path: &str) -> Result<Found, Problem> {
     match served.is_empty() {
         true => Err(Problem::new(
             Case::PathNotFound,
-            format!("nothing is served under {path}"),
+            format!("no route matches {path}"),
         )),
         false => Err(not_allowed(method, path, &served)),
     }
@@ -62,7 +62,7 @@ pub fn not_allowed(method: &Method, path: &str, served: &[&Method]) -> Problem {
     allowed.sort_unstable();
     allowed.dedup();
     let allowed = allowed.join(", ");
-    let detail = format!("{method} is not served under {path}, but {allowed}");
+    let detail = format!("{method} is not allowed on {path}; use {allowed}");
     Problem::new(Case::MethodNotAllowed, detail).fact("allow", allowed)
 }
 
@@ -119,7 +119,10 @@ fn decode((name, escaped): (&'static str, &str)) -> Result<(&'static str, String
     match percent_decode_str(escaped).decode_utf8() {
         Ok(text) if text.is_empty() => Err(Problem::field(name, "must not be empty in the path")),
         Ok(text) => Ok((name, text.into_owned())),
-        Err(_) => Err(Problem::field("path", "must be UTF-8 once percent-decoded")),
+        Err(_) => Err(Problem::field(
+            "path",
+            "must be valid UTF-8 after percent-decoding",
+        )),
     }
 }
 

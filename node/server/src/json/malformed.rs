@@ -49,7 +49,7 @@ pub fn problem(path: &str, error: &serde_json::Error, json: &[u8]) -> Problem {
 fn cause(json: &[u8], line: usize, column: usize) -> Option<&'static str> {
     let marks: [&[u8]; 3] = [b"\xff\xfe", b"\xfe\xff", b"\0"];
     if marks.iter().any(|mark| json.starts_with(mark)) || json.get(1) == Some(&0) {
-        return Some("it looks like UTF-16, and must be UTF-8");
+        return Some("the body looks like UTF-16 but must be UTF-8");
     }
     let line = json
         .split(|byte| *byte == b'\n')
@@ -57,8 +57,8 @@ fn cause(json: &[u8], line: usize, column: usize) -> Option<&'static str> {
     // The parser stops at the byte at fault or behind it.
     let place = &line[column.saturating_sub(1).min(line.len())..];
     match place.first()? {
-        b'/' | b'#' => Some("JSON has no comments"),
-        b'\'' => Some("JSON has strings in double quotes only"),
+        b'/' | b'#' => Some("JSON does not allow comments"),
+        b'\'' => Some("JSON strings need double quotes"),
         _ => None,
     }
 }

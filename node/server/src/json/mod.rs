@@ -40,7 +40,7 @@ impl Anything {
         match self.depth.checked_sub(1) {
             Some(depth) => Ok(Anything { depth }),
             None => Err(E::custom(format!(
-                "nested deeper than {JSON_DEPTH_MAX} times"
+                "nested deeper than {JSON_DEPTH_MAX} levels"
             ))),
         }
     }

@@ -38,7 +38,10 @@ pub fn read(
         return object(of, named, json);
     };
     let Kind::Message(index) = field.kind else {
-        panic!("the body is the field {}, which is no message", field.name)
+        panic!(
+            "the body is the field {}, which is not a message",
+            field.name
+        )
     };
     let inner = object(protocol::at(index), named, json)?;
     let mut out = Vec::with_capacity(inner.len() + 256);
@@ -59,7 +62,10 @@ pub fn read_raw(
         .iter()
         .any(|(name, _)| of.field(name).is_some_and(|of| of.number == field.number))
     {
-        return Err(Problem::field(field.name, "is the body of the request"));
+        return Err(Problem::field(
+            field.name,
+            "must be sent as the request body",
+        ));
     }
     let mut out = read_parameters(of, named, query)?;
     field.put(Value::Bytes(body), &mut out);
@@ -170,7 +176,7 @@ impl<'de> Visitor<'de> for Object<'_> {
                 return Err(A::Error::custom(format!("{} is given twice", field.name)));
             }
             if of.is_choice && !given.is_empty() {
-                return Err(A::Error::custom("only one of the members may be given"));
+                return Err(A::Error::custom("only one of the fields may be set"));
             }
             given.push(field);
         }
@@ -225,7 +231,7 @@ impl Visitor<'_> for MemberOf<'_> {
     fn visit_str<E: Error>(self, name: &str) -> Result<Member, E> {
         if let Some(field) = self.of.field(name) {
             return match is_named(self.named, field) {
-                true => Err(E::custom("the path names it already")),
+                true => Err(E::custom("already set by the path")),
                 false => Ok(Member::Field(field)),
             };
         }
@@ -233,7 +239,7 @@ impl Visitor<'_> for MemberOf<'_> {
             Some(field) => Ok(Member::Plain(field)),
             None if self.of.is_choice => Ok(Member::Unknown),
             None => Err(E::custom(format!(
-                "unknown, expected {}",
+                "unknown field, expected {}",
                 names_of(self.of)
             ))),
         }

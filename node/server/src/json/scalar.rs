@@ -37,11 +37,11 @@ impl Visitor<'_> for Scalar<'_> {
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.field.kind {
             Kind::Text => f.write_str("a string"),
-            Kind::Bytes { plain } => write!(f, "a string of Base64, or plain JSON as {plain}"),
+            Kind::Bytes { plain } => write!(f, "a Base64 string, or plain JSON as {plain}"),
             Kind::Flag => f.write_str("true or false"),
-            Kind::Number { max } => write!(f, "a whole number from 0 to {max}"),
-            Kind::Signed => write!(f, "a whole number from {} to {}", i64::MIN, i64::MAX),
-            Kind::Token => f.write_str("a string of decimal digits that fit 64 bits"),
+            Kind::Number { max } => write!(f, "an integer from 0 to {max}"),
+            Kind::Signed => write!(f, "an integer from {} to {}", i64::MIN, i64::MAX),
+            Kind::Token => f.write_str("a string of decimal digits that fits in 64 bits"),
             Kind::Name(names) => write!(f, "one of {}", names.all().join(", ")),
             Kind::Message(_) => f.write_str("an object"),
         }

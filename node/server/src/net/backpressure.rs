@@ -175,8 +175,8 @@ impl Unread {
 
 fn over(case: Case) -> Problem {
     let bound = format!(
-        "over the bound: {UNREAD_CONNECTION_BYTES_MAX} bytes of unread answers on one connection, \
-         {UNREAD_BYTES_MAX} on all of them"
+        "limit exceeded: {UNREAD_CONNECTION_BYTES_MAX} bytes of unread responses per connection, \
+         {UNREAD_BYTES_MAX} in total"
     );
     Problem::new(case, bound).retry_after_ms(RETRY_MS)
 }

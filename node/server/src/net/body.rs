@@ -42,7 +42,7 @@ impl Held {
         if !self.is_refused.load(Ordering::Relaxed) {
             return Ok(());
         }
-        let bound = format!("over the bound: {REQUESTS_BYTES_MAX} bytes of requests at a time");
+        let bound = format!("limit exceeded: {REQUESTS_BYTES_MAX} bytes of requests in flight");
         Err(Problem::new(Case::Quota, bound).retry_after_ms(RETRY_MS))
     }
 
@@ -88,7 +88,7 @@ impl http_body::Body for Counted {
         };
         Poll::Ready(match self.held.take(bytes) {
             true => frame,
-            false => Some(Err(axum::Error::new("no room for it"))),
+            false => Some(Err(axum::Error::new("request memory limit exceeded"))),
         })
     }
 

@@ -104,7 +104,7 @@ pub async fn serve(
             accepted = listener.accept() => match accepted {
                 Ok((socket, _)) => socket,
                 Err(error) => {
-                    tracing::warn!(%error, "accept failed");
+                    tracing::warn!(%error, "failed to accept a connection");
                     tokio::time::sleep(ACCEPT_REST).await;
                     continue;
                 }
@@ -132,7 +132,7 @@ pub async fn serve(
     {
         tracing::warn!(
             connections = connections.len(),
-            "requests in flight did not finish in time"
+            "in-flight requests did not finish within the grace period"
         );
     }
 }
@@ -165,7 +165,7 @@ struct Connection {
 impl Connection {
     async fn serve(self, socket: TcpStream) {
         if let Err(error) = socket.set_nodelay(true) {
-            tracing::debug!(%error, "a connection was lost at once");
+            tracing::debug!(%error, "failed to set TCP_NODELAY");
             return;
         }
         match &self.settings.security {
@@ -182,11 +182,11 @@ impl Connection {
                     }
                     Ok(Err(error)) => {
                         self.settings.connections_refused.inc();
-                        tracing::debug!(%error, "a TLS handshake failed");
+                        tracing::debug!(%error, "TLS handshake failed");
                     }
                     Err(_) => {
                         self.settings.connections_refused.inc();
-                        tracing::debug!("a TLS handshake took too long");
+                        tracing::debug!("TLS handshake timed out");
                     }
                 }
             }
@@ -222,10 +222,10 @@ impl Connection {
         tokio::select! {
             ended = nearby.run(connection, stream) => {
                 if let Err(error) = ended {
-                    tracing::debug!(%error, "a connection ended early");
+                    tracing::debug!(%error, "connection closed with an error");
                 }
             }
-            () = own.stands_still(STANDSTILL) => tracing::debug!("a connection did not read its answers"),
+            () = own.stands_still(STANDSTILL) => tracing::debug!("closing a connection that does not read its responses"),
         }
         drop((self.open, self.permit));
     }

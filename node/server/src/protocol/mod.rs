@@ -103,7 +103,7 @@ pub struct Method {
 /// Returns a message by its name without the package.
 pub fn message(name: &str) -> &'static Message {
     let found = MESSAGES.iter().find(|message| message.name == name);
-    found.unwrap_or_else(|| panic!("{name} is no message of the protocol"))
+    found.unwrap_or_else(|| panic!("unknown protocol message {name}"))
 }
 
 /// Returns the message that a field holds.

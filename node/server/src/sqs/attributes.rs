@@ -84,7 +84,7 @@ fn check(name: &str, value: String) -> Result<Option<String>, Fault> {
         };
     }
     if let Some((_, absent)) = NOT_HERE.iter().find(|one| one.0 == name) {
-        let message = format!("The store has nothing that corresponds to {name}.");
+        let message = format!("The attribute {name} is not supported.");
         return match value.is_empty() || value == *absent {
             true => Ok(None),
             false => Err(Fault::new(Kind::UnsupportedOperation, message)),

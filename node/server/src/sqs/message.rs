@@ -64,7 +64,7 @@ impl Message {
             true => (self.body.into(), TEXT),
             false => {
                 let packed = serde_json::to_vec(&self);
-                let packed = packed.expect("messages hold nothing that JSON cannot");
+                let packed = packed.expect("messages serialize to JSON");
                 (packed.into(), WITH_ATTRIBUTES)
             }
         }

@@ -79,7 +79,7 @@ macro_rules! actions {
             $($name => written($act($ask, read($body)?).await?),)+
             _ => Err(Fault::new(
                 Kind::UnsupportedOperation,
-                format!("The store does not have the action {}.", $action),
+                format!("The action {} is not supported.", $action),
             )),
         }
     };
@@ -117,7 +117,7 @@ fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Fault> {
 }
 
 fn written(answer: impl Serialize) -> Result<Vec<u8>, Fault> {
-    Ok(serde_json::to_vec(&answer).expect("answers hold nothing that JSON cannot"))
+    Ok(serde_json::to_vec(&answer).expect("responses serialize to JSON"))
 }
 
 fn respond(body: Vec<u8>) -> Response {

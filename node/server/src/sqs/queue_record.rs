@@ -95,8 +95,7 @@ pub fn key(place: &Place) -> String {
 
 /// Writes the record of a queue, unless it has changed since it was read. Returns whether it was written.
 pub async fn write(ask: &Ask<'_>, queue: &Queue) -> Result<bool, Problem> {
-    let value =
-        serde_json::to_vec(&queue.settings).expect("settings hold nothing that JSON cannot");
+    let value = serde_json::to_vec(&queue.settings).expect("settings serialize to JSON");
     let request = v1::PutRecordRequest {
         namespace: queue.place.namespace.clone(),
         key: key(&queue.place),

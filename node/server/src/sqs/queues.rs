@@ -97,7 +97,7 @@ fn check_name(name: &str, is_fifo: bool) -> Result<(), Fault> {
     match ends_so == is_fifo {
         true => Ok(()),
         false => Err(Fault::value(
-            "The name of a FIFO queue, and no other, ends in .fifo. Such a queue has the attribute FifoQueue.",
+            "A queue name must end in .fifo if and only if the attribute FifoQueue is true.",
         )),
     }
 }
@@ -115,7 +115,7 @@ pub async fn check_redrive(ask: &Ask<'_>, place: &Place, set: &Attributes) -> Re
         return Ok(());
     }
     Err(Fault::value(
-        "The dead letter target must be an existing queue of the same account and of the same kind.",
+        "The dead-letter target must be an existing queue of the same account and type.",
     ))
 }
 

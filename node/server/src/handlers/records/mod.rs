@@ -178,7 +178,7 @@ fn effect(at: Fields, effect: v1::Effect, namespace: &Name, arrival: Arrival) ->
             let task = create
                 .task
                 .filter(|task| !task.id.is_empty())
-                .ok_or_else(|| at.invalid("id", "must be given"))?;
+                .ok_or_else(|| at.invalid("id", "is required"))?;
             let new = create::new_task(at, task, arrival)?;
             let queue = at.name("queue", &create.queue)?;
             Ok(CreateTask { queue, new }.at_level(arrival.level))
@@ -230,7 +230,7 @@ fn in_namespace(at: Fields, lease: &mut Option<v1::Lease>, namespace: &Name) -> 
             Ok(())
         }
         Some(lease) if lease.namespace != namespace.as_str() => {
-            let bound = "must be the namespace of the write";
+            let bound = "must match the namespace of the transaction";
             Err(at.invalid("namespace", bound).into())
         }
         _ => Ok(()),
@@ -250,10 +250,10 @@ pub fn held(at: Fields, lease: Option<v1::Lease>) -> ApiResult<(Name, Held)> {
         return Ok((lease.namespace, Held::Task { id, token }));
     };
     if !of_record.id.is_empty() {
-        return Err(at.invalid("key", "must not be given beside an id").into());
+        return Err(at.invalid("key", "cannot be combined with id").into());
     }
     if of_record.lease_token == 0 {
-        let bound = "must be the token of the lease";
+        let bound = "is required";
         return Err(at.invalid("lease_token", bound).into());
     }
     let namespace = at.name("namespace", &of_record.namespace)?;
