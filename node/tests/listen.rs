@@ -175,11 +175,11 @@ async fn a_port_that_verifies_clients_serves_only_those_and_only_while_their_ca_
     write(KEY_FILE, &key);
     let clients_ca = dir.path().join(CLIENTS_CA_FILE);
     let load = || ClientTls::load(dir.path(), Some(&clients_ca));
-    let refused = load().err().unwrap();
+    let refused = load().err().unwrap().to_string();
     assert!(refused.contains(CLIENTS_CA_FILE), "{refused}");
     for useless in ["", "no certificate"] {
         write(CLIENTS_CA_FILE, useless);
-        let refused = load().err().unwrap();
+        let refused = load().err().unwrap().to_string();
         assert!(refused.contains(CLIENTS_CA_FILE), "{refused}");
     }
     write(CLIENTS_CA_FILE, &first.pem);

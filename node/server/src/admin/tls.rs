@@ -12,24 +12,22 @@ use rustls::{
     SignatureScheme,
 };
 
+use crate::net::tls::TlsError;
 use raft::transport::tls::{TlsMaterial, operator_name, verify_name};
 
 /// Returns the TLS configuration for the certificates in use.
-pub fn server_config(tls: &TlsMaterial, cluster_id: &str) -> Result<Arc<ServerConfig>, String> {
+pub fn server_config(tls: &TlsMaterial, cluster_id: &str) -> Result<Arc<ServerConfig>, TlsError> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let by_ca = WebPkiClientVerifier::builder_with_provider(tls.roots().clone(), provider.clone())
-        .build()
-        .map_err(|error| error.to_string())?;
+        .build()?;
     let verifier = Arc::new(OperatorOnly {
         by_ca,
         name: operator_name(cluster_id),
     });
     let mut config = ServerConfig::builder_with_provider(provider)
-        .with_protocol_versions(&[&rustls::version::TLS13])
-        .map_err(|error| error.to_string())?
+        .with_protocol_versions(&[&rustls::version::TLS13])?
         .with_client_cert_verifier(verifier)
-        .with_single_cert(tls.certificates().to_vec(), tls.key())
-        .map_err(|error| error.to_string())?;
+        .with_single_cert(tls.certificates().to_vec(), tls.key())?;
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(Arc::new(config))
 }

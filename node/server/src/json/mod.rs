@@ -106,6 +106,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::error::Problem;
     use crate::protocol::{Field, Kind, Message};
 
     /// A message with numbers that have a sign, in each kind of field.
@@ -154,9 +155,9 @@ mod tests {
         ],
     };
 
-    fn sample_of(json: &str) -> Result<Sample, String> {
+    fn sample_of(json: &str) -> Result<Sample, Problem> {
         let read = read(&SAMPLE, None, &[], json.as_bytes());
-        let encoded = read.map_err(|problem| problem.detail)?;
+        let encoded = read?;
         Ok(Sample::decode(&encoded[..]).unwrap())
     }
 
@@ -190,7 +191,9 @@ mod tests {
         }
         let bounds = "from -9223372036854775808 to 9223372036854775807";
         for form in ["9223372036854775808", "1.5", r#""""#, "true"] {
-            let problem = sample_of(&format!(r#"{{"by": {form}}}"#)).unwrap_err();
+            let problem = sample_of(&format!(r#"{{"by": {form}}}"#))
+                .unwrap_err()
+                .detail;
             assert!(
                 problem.starts_with("by ") && problem.contains(bounds),
                 "{problem}"

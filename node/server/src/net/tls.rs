@@ -2,18 +2,43 @@
 //! replaced when their files are renewed, independently of each other. Open connections stay, unless a CA was
 //! removed: then all are closed, and clients that are still trusted connect again.
 
+use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
 
-use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::danger::ClientCertVerifier;
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::server::{NoServerSessionStorage, VerifierBuilderError, WebPkiClientVerifier};
 use rustls::{RootCertStore, ServerConfig};
 use tokio_util::sync::CancellationToken;
 
 pub const CERTIFICATE_FILE: &str = "client.crt";
 pub const KEY_FILE: &str = "client.key";
+
+#[derive(Debug, thiserror::Error)]
+pub enum TlsError {
+    #[error("{}: {cause}", path.display())]
+    File {
+        path: PathBuf,
+        cause: Box<dyn Error + Send + Sync>,
+    },
+    #[error("certificate: {0}")]
+    Certificate(pem::Error),
+    #[error("key: {0}")]
+    Key(pem::Error),
+    #[error(transparent)]
+    Verifier(#[from] VerifierBuilderError),
+    #[error(transparent)]
+    Config(#[from] rustls::Error),
+}
+
+fn in_file<E: Error + Send + Sync + 'static>(path: &Path) -> impl Fn(E) -> TlsError {
+    move |cause| TlsError::File {
+        path: path.to_owned(),
+        cause: cause.into(),
+    }
+}
 
 pub struct ClientTls {
     dir: PathBuf,
@@ -49,7 +74,7 @@ struct Clients {
 
 impl ClientTls {
     /// Loads the files. With a file of CAs, only clients with a certificate of one of them are served.
-    pub fn load(dir: &Path, clients_ca_file: Option<&Path>) -> Result<ClientTls, String> {
+    pub fn load(dir: &Path, clients_ca_file: Option<&Path>) -> Result<ClientTls, TlsError> {
         let (pair, clients) = (Pair::read(dir)?, Clients::read(clients_ca_file)?);
         let [config, open_config] = pair.configs(&clients)?;
         Ok(ClientTls {
@@ -84,7 +109,7 @@ impl ClientTls {
 
     /// Takes renewed files into use. Instead of half-written or unusable files the old ones stay in use, and
     /// the first error is returned.
-    pub fn reload(&self) -> Result<(), String> {
+    pub fn reload(&self) -> Result<(), TlsError> {
         let (clients, pair) = (
             Clients::read(self.clients_ca_file.as_deref()),
             Pair::read(&self.dir),
@@ -97,7 +122,7 @@ impl ClientTls {
 }
 
 impl Current {
-    fn take_clients(&mut self, fresh: Clients) -> Result<(), String> {
+    fn take_clients(&mut self, fresh: Clients) -> Result<(), TlsError> {
         if fresh.cas == self.clients.cas {
             return Ok(());
         }
@@ -114,7 +139,7 @@ impl Current {
         Ok(())
     }
 
-    fn take_pair(&mut self, fresh: Pair) -> Result<(), String> {
+    fn take_pair(&mut self, fresh: Pair) -> Result<(), TlsError> {
         if fresh != self.pair {
             [self.config, self.open_config] = fresh.configs(&self.clients)?;
             self.pair = fresh;
@@ -124,14 +149,14 @@ impl Current {
 }
 
 impl Pair {
-    fn read(dir: &Path) -> Result<Pair, String> {
+    fn read(dir: &Path) -> Result<Pair, TlsError> {
         Ok(Pair {
             certificate: read(&dir.join(CERTIFICATE_FILE))?,
             key: read(&dir.join(KEY_FILE))?,
         })
     }
 
-    fn configs(&self, clients: &Clients) -> Result<[Arc<ServerConfig>; 2], String> {
+    fn configs(&self, clients: &Clients) -> Result<[Arc<ServerConfig>; 2], TlsError> {
         let config = |verifier: &Arc<dyn ClientCertVerifier>| {
             client_port_tls(&self.certificate, &self.key, verifier.clone()).map(Arc::new)
         };
@@ -140,7 +165,7 @@ impl Pair {
 }
 
 impl Clients {
-    fn read(file: Option<&Path>) -> Result<Clients, String> {
+    fn read(file: Option<&Path>) -> Result<Clients, TlsError> {
         let Some(file) = file else {
             return Ok(Clients {
                 cas: Vec::new(),
@@ -149,22 +174,21 @@ impl Clients {
                 trust: CancellationToken::new(),
             });
         };
-        let unusable = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
         let cas: Vec<_> = CertificateDer::pem_slice_iter(&read(file)?)
             .collect::<Result<_, _>>()
-            .map_err(|error| unusable(&error))?;
+            .map_err(in_file(file))?;
         let mut roots = RootCertStore::empty();
         for ca in &cas {
-            roots.add(ca.clone()).map_err(|error| unusable(&error))?;
+            roots.add(ca.clone()).map_err(in_file(file))?;
         }
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let roots = Arc::new(roots);
         let builder =
             || WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
         // The builder returns an error if there is no CA.
-        let verifier = builder().build().map_err(|error| unusable(&error))?;
+        let verifier = builder().build().map_err(in_file(file))?;
         let open_verifier = builder().allow_unauthenticated().build();
-        let open_verifier = open_verifier.map_err(|error| unusable(&error))?;
+        let open_verifier = open_verifier.map_err(in_file(file))?;
         Ok(Clients {
             cas,
             verifier,
@@ -180,20 +204,17 @@ pub fn client_port_tls(
     cert_pem: &[u8],
     key_pem: &[u8],
     clients: Arc<dyn ClientCertVerifier>,
-) -> Result<ServerConfig, String> {
+) -> Result<ServerConfig, TlsError> {
     let chain = CertificateDer::pem_slice_iter(cert_pem)
         .collect::<Result<Vec<_>, _>>()
-        .map_err(|error| format!("certificate: {error}"))?;
-    let key = PrivateKeyDer::from_pem_slice(key_pem).map_err(|error| format!("key: {error}"))?;
+        .map_err(TlsError::Certificate)?;
+    let key = PrivateKeyDer::from_pem_slice(key_pem).map_err(TlsError::Key)?;
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let asks_clients = clients.offer_client_auth();
     let mut config = ServerConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .and_then(|builder| {
-            let builder = builder.with_client_cert_verifier(clients);
-            builder.with_single_cert(chain, key)
-        })
-        .map_err(|error| error.to_string())?;
+        .with_safe_default_protocol_versions()?
+        .with_client_cert_verifier(clients)
+        .with_single_cert(chain, key)?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     if asks_clients {
         // A resumed session would outlive the client certificate that it began with.
@@ -202,6 +223,6 @@ pub fn client_port_tls(
     Ok(config)
 }
 
-fn read(file: &Path) -> Result<Vec<u8>, String> {
-    std::fs::read(file).map_err(|error| format!("{}: {error}", file.display()))
+fn read(file: &Path) -> Result<Vec<u8>, TlsError> {
+    std::fs::read(file).map_err(in_file(file))
 }
