@@ -10,8 +10,8 @@ use futures::future::BoxFuture;
 use member::Readiness;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use rustls::server::WebPkiClientVerifier;
-use server::auth::origin_check::Sites;
-use server::handlers::dispatch::Calls;
+use server::auth::origin_check::OriginCheck;
+use server::handlers::dispatch::Dispatcher;
 use server::health::Health;
 use server::net::listen::{Security, Settings, serve};
 use server::net::tls::{CERTIFICATE_FILE, ClientTls, KEY_FILE, client_port_tls};
@@ -68,14 +68,18 @@ async fn port(security: Security, connections_max: usize) -> Port {
         through: Semaphore::new(0),
     });
     let metrics = Arc::new(Metrics::default());
-    let router = server::router(Calls::new(gate.clone(), metrics.clone()), 1, Sites::Https);
+    let router = server::router(
+        Dispatcher::new(gate.clone(), metrics.clone()),
+        1,
+        OriginCheck::Https,
+    );
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let stop = CancellationToken::new();
     let settings = Settings {
         security,
         connections_max,
-        newest_first: false,
+        evict_oldest: false,
         connections: metrics.gauges.connections.clone(),
         connections_refused: metrics.connections_refused.clone(),
         grace: Duration::from_secs(10),
@@ -109,7 +113,7 @@ fn client(address: &str, trust: Trust) -> TaskStoreClient {
 
 /// Returns the error of a client that is not served. On a busy machine a single handshake may take a good part
 /// of a second, hence the deadline.
-async fn refusal(client: &TaskStoreClient) -> String {
+async fn rejection(client: &TaskStoreClient) -> String {
     let short = client.clone().with_deadline(Duration::from_secs(2));
     short.create(create()).await.unwrap_err().message
 }
@@ -166,7 +170,7 @@ impl Ca {
 }
 
 #[tokio::test]
-async fn a_port_that_verifies_clients_serves_only_those_and_only_while_their_ca_is_trusted() {
+async fn mutual_tls_accepts_a_client_only_while_its_ca_is_trusted() {
     let (own, first, second) = (Ca::new(), Ca::new(), Ca::new());
     let dir = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
@@ -175,12 +179,12 @@ async fn a_port_that_verifies_clients_serves_only_those_and_only_while_their_ca_
     write(KEY_FILE, &key);
     let clients_ca = dir.path().join(CLIENTS_CA_FILE);
     let load = || ClientTls::load(dir.path(), Some(&clients_ca));
-    let refused = load().err().unwrap().to_string();
-    assert!(refused.contains(CLIENTS_CA_FILE), "{refused}");
+    let rejected = load().err().unwrap().to_string();
+    assert!(rejected.contains(CLIENTS_CA_FILE), "{rejected}");
     for useless in ["", "no certificate"] {
         write(CLIENTS_CA_FILE, useless);
-        let refused = load().err().unwrap().to_string();
-        assert!(refused.contains(CLIENTS_CA_FILE), "{refused}");
+        let rejected = load().err().unwrap().to_string();
+        assert!(rejected.contains(CLIENTS_CA_FILE), "{rejected}");
     }
     write(CLIENTS_CA_FILE, &first.pem);
     let tls = Arc::new(load().unwrap());
@@ -191,11 +195,12 @@ async fn a_port_that_verifies_clients_serves_only_those_and_only_while_their_ca_
     let known = client(&port.address, own.trust_as(first.identity()));
     known.create(create()).await.unwrap();
     // Whether the client sees the server's TLS alert or the closed connection first is a matter of chance.
-    let is_refused =
-        |said: &str| said.contains("connection error") || said.contains("connection closed");
-    for stranger in [None, second.identity()] {
-        let said = refusal(&client(&port.address, own.trust_as(stranger))).await;
-        assert!(is_refused(&said), "{said}");
+    let is_rejected = |message: &str| {
+        message.contains("connection error") || message.contains("connection closed")
+    };
+    for untrusted in [None, second.identity()] {
+        let message = rejection(&client(&port.address, own.trust_as(untrusted))).await;
+        assert!(is_rejected(&message), "{message}");
     }
     let (certificate, key) = first.issue();
     write("app.crt", &certificate);
@@ -233,15 +238,15 @@ async fn a_port_that_verifies_clients_serves_only_those_and_only_while_their_ca_
     write(KEY_FILE, &own.issue().1);
     write(CLIENTS_CA_FILE, &second.pem);
     tls.reload().unwrap_err();
-    let said = refusal(&known).await;
-    assert!(is_refused(&said), "{said}");
+    let message = rejection(&known).await;
+    assert!(is_rejected(&message), "{message}");
     newcomer.create(create()).await.unwrap();
     port.stop.cancel();
     port.served.await.unwrap();
 }
 
 #[tokio::test]
-async fn clients_without_a_certificate_come_in_as_long_as_the_store_has_rules() {
+async fn a_client_certificate_is_optional_while_the_store_has_access_rules() {
     let (own, clients) = (Ca::new(), Ca::new());
     let dir = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
@@ -262,15 +267,15 @@ async fn clients_without_a_certificate_come_in_as_long_as_the_store_has_rules() 
     let known = client(&port.address, own.trust_as(clients.identity()));
     known.create(create()).await.unwrap();
     has_rules.store(false, Ordering::SeqCst);
-    tls.end_open();
-    refusal(&unknown).await;
+    tls.close_optional_auth_connections();
+    rejection(&unknown).await;
     known.create(create()).await.unwrap();
     port.stop.cancel();
     port.served.await.unwrap();
 }
 
 #[tokio::test]
-async fn a_renewed_certificate_is_taken_at_the_next_handshake_and_garbage_changes_nothing() {
+async fn a_renewed_certificate_is_used_from_the_next_handshake() {
     let (old, new) = (Ca::new(), Ca::new());
     let current = Arc::new(Mutex::new(old.server()));
     let provider = current.clone();
@@ -299,8 +304,8 @@ async fn a_renewed_certificate_is_taken_at_the_next_handshake_and_garbage_change
         .create(create())
         .await
         .unwrap();
-    let said = refusal(&client(&port.address, old.trust())).await;
-    assert!(said.contains("invalid peer certificate"), "{said}");
+    let message = rejection(&client(&port.address, old.trust())).await;
+    assert!(message.contains("invalid peer certificate"), "{message}");
 
     let ca_file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(ca_file.path(), &old.pem).unwrap();
@@ -327,16 +332,16 @@ async fn a_renewed_certificate_is_taken_at_the_next_handshake_and_garbage_change
 async fn http1(address: &str, request: &str) -> String {
     let mut socket = TcpStream::connect(address).await.unwrap();
     socket.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    socket.read_to_string(&mut answer).await.unwrap();
-    answer
+    let mut response = String::new();
+    socket.read_to_string(&mut response).await.unwrap();
+    response
 }
 
 const POST: &str = "POST /v1/namespaces/n/queues/q/tasks HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\
                     content-length: 12\r\n\r\n{\"id\": \"a1\"}";
 
 #[tokio::test]
-async fn both_protocols_share_the_port_and_requests_in_flight_finish_at_the_end() {
+async fn shutdown_drains_requests_of_both_protocols() {
     let mut port = port(Security::Plain, 16).await;
     let grpc = client(&port.address, Trust::Plain);
     let grpc = tokio::spawn(async move { grpc.create(create()).await });
@@ -361,7 +366,7 @@ async fn both_protocols_share_the_port_and_requests_in_flight_finish_at_the_end(
 }
 
 #[tokio::test]
-async fn connections_over_the_bound_wait_until_one_ends() {
+async fn connections_over_the_limit_wait() {
     let mut port = port(Security::Plain, 1).await;
     let first = client(&port.address, Trust::Plain);
     let first = tokio::spawn(async move { first.create(create()).await });
@@ -378,7 +383,7 @@ async fn connections_over_the_bound_wait_until_one_ends() {
 }
 
 #[tokio::test]
-async fn a_megabyte_passes_and_too_much_is_refused_on_the_wire() {
+async fn the_payload_limit_holds_on_a_real_socket() {
     let port = port(Security::Plain, 16).await;
     port.gate.through.add_permits(1);
     let mut large = create();
@@ -400,14 +405,14 @@ async fn a_megabyte_passes_and_too_much_is_refused_on_the_wire() {
         .unwrap_err();
     assert_eq!(error.reason(), "TOO_LARGE");
     let head = "POST /v1/namespaces/n/queues/q/tasks HTTP/1.1\r\nhost: x\r\ncontent-length: 99999999\r\n\r\n";
-    let answer = http1(&port.address, head).await;
-    assert!(answer.starts_with("HTTP/1.1 413"), "{answer}");
+    let response = http1(&port.address, head).await;
+    assert!(response.starts_with("HTTP/1.1 413"), "{response}");
     port.stop.cancel();
     port.served.await.unwrap();
 }
 
 #[tokio::test]
-async fn the_health_port_tells_why_a_member_is_not_ready() {
+async fn the_health_port_reports_why_a_member_is_not_ready() {
     let (readiness, receiver) = watch::channel(Readiness::NotReady("reads its log".to_owned()));
     let metrics = Arc::new(Metrics::default());
     let refresh = Arc::new(|metrics: &Metrics| {
@@ -423,7 +428,7 @@ async fn the_health_port_tells_why_a_member_is_not_ready() {
     let settings = Settings {
         security: Security::Plain,
         connections_max: 4,
-        newest_first: true,
+        evict_oldest: true,
         connections: Default::default(),
         connections_refused: Default::default(),
         grace: Duration::ZERO,
@@ -436,10 +441,10 @@ async fn the_health_port_tells_why_a_member_is_not_ready() {
             .await
             .starts_with("HTTP/1.1 200")
     );
-    let answer = http1(&address, &get("/ready")).await;
+    let response = http1(&address, &get("/ready")).await;
     assert!(
-        answer.starts_with("HTTP/1.1 503") && answer.contains("reads its log"),
-        "{answer}"
+        response.starts_with("HTTP/1.1 503") && response.contains("reads its log"),
+        "{response}"
     );
     readiness.send_replace(Readiness::Ready);
     // Idle connections are closed to make room for new ones.
@@ -491,14 +496,14 @@ async fn the_command_line_creates_a_task() {
 }
 
 #[tokio::test]
-async fn a_connection_ends_with_the_trust_that_let_it_in() {
+async fn a_connection_closes_when_its_trust_is_revoked() {
     let (ca, trust) = (Ca::new(), CancellationToken::new());
     let provided = (ca.server(), trust.clone());
     let mut port = port(Security::Tls(Arc::new(move || provided.clone())), 16).await;
     let client = client(&port.address, ca.trust()).with_deadline(Duration::from_millis(500));
-    let asked = tokio::spawn(async move { client.create(create()).await });
+    let pending = tokio::spawn(async move { client.create(create()).await });
     port.arrived.recv().await.unwrap();
     trust.cancel();
-    asked.await.unwrap().unwrap_err();
+    pending.await.unwrap().unwrap_err();
     assert!(port.arrived.try_recv().is_err(), "it is let in again");
 }

@@ -17,31 +17,31 @@ pub const DETAIL_BYTES_MAX: usize = 512;
 const FIELD_BYTES_MAX: usize = 128;
 
 /// Makes an enum of the table's rows.
-macro_rules! cases {
-    ($($(#[$doc:meta])* $case:ident: $code:ident, $status:literal, $reason:literal, $title:literal;)+) => {
+macro_rules! reasons {
+    ($($(#[$doc:meta])* $reason:ident: $code:ident, $status:literal, $name:literal, $title:literal;)+) => {
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        pub enum Case {
-            $($(#[$doc])* $case,)+
+        pub enum Reason {
+            $($(#[$doc])* $reason,)+
         }
 
-        impl Case {
-            fn parse(reason: &str) -> Option<Case> {
-                match reason {
-                    $($reason => Some(Case::$case),)+
+        impl Reason {
+            fn parse(text: &str) -> Option<Reason> {
+                match text {
+                    $($name => Some(Reason::$reason),)+
                     _ => None,
                 }
             }
 
             pub(crate) fn row(self) -> (Code, u16, &'static str, &'static str) {
                 match self {
-                    $(Case::$case => (Code::$code, $status, $reason, $title),)+
+                    $(Reason::$reason => (Code::$code, $status, $name, $title),)+
                 }
             }
         }
     };
 }
 
-cases! {
+reasons! {
     InvalidField: InvalidArgument, 400, "INVALID_FIELD", "invalid field";
     TooLarge: InvalidArgument, 413, "TOO_LARGE", "request too large";
     PageTokenInvalid: InvalidArgument, 400, "PAGE_TOKEN_INVALID", "invalid page token";
@@ -87,7 +87,7 @@ cases! {
     Internal: Internal, 500, "INTERNAL", "internal error";
 }
 
-impl Case {
+impl Reason {
     pub fn code(self) -> Code {
         self.row().0
     }
@@ -96,7 +96,7 @@ impl Case {
         StatusCode::from_u16(self.row().1).expect("the table has valid status codes")
     }
 
-    pub fn reason(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         self.row().2
     }
 }
@@ -106,20 +106,20 @@ pub type ApiResult<T> = Result<T, Problem>;
 /// An error on its way to a client. `facts` name the field, limit or id at fault, for programs.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Problem {
-    pub case: Case,
+    pub reason: Reason,
     pub detail: String,
-    pub facts: Vec<(&'static str, String)>,
+    pub metadata: Vec<(&'static str, String)>,
     pub retry_after_ms: Option<u64>,
     /// The record that stood in the way. Only HTTP shows it.
     pub record: Option<Box<v1::Record>>,
 }
 
 impl Problem {
-    pub fn new(case: Case, detail: impl Into<String>) -> Problem {
+    pub fn new(reason: Reason, detail: impl Into<String>) -> Problem {
         Problem {
-            case,
+            reason,
             detail: shortened(detail.into(), DETAIL_BYTES_MAX),
-            facts: Vec::new(),
+            metadata: Vec::new(),
             retry_after_ms: None,
             record: None,
         }
@@ -128,25 +128,25 @@ impl Problem {
     /// Returns the error for an invalid field. `bound` is the rule that the field breaks, worded to follow
     /// the field's name.
     pub fn field(field: impl Into<String>, bound: impl Into<String>) -> Problem {
-        Problem::of_field(Case::InvalidField, field.into(), bound.into())
+        Problem::for_field(Reason::InvalidField, field.into(), bound.into())
     }
 
     pub fn too_large(field: impl Into<String>, bound: impl Into<String>) -> Problem {
-        Problem::of_field(Case::TooLarge, field.into(), bound.into())
+        Problem::for_field(Reason::TooLarge, field.into(), bound.into())
     }
 
-    fn of_field(case: Case, field: String, bound: String) -> Problem {
+    fn for_field(reason: Reason, field: String, bound: String) -> Problem {
         let field = shortened(field, FIELD_BYTES_MAX);
         let bound = shortened(bound, DETAIL_BYTES_MAX - FIELD_BYTES_MAX - 1);
-        Problem::new(case, format!("{field} {bound}"))
-            .fact("field", field)
-            .fact("bound", bound)
+        Problem::new(reason, format!("{field} {bound}"))
+            .with("field", field)
+            .with("bound", bound)
     }
 
-    pub fn fact(mut self, name: &'static str, value: impl ToString) -> Problem {
+    pub fn with(mut self, name: &'static str, value: impl ToString) -> Problem {
         // The longest value that a client needs in full is a record key.
         let value = shortened(value.to_string(), KEY_BYTES_MAX);
-        self.facts.push((name, value));
+        self.metadata.push((name, value));
         self
     }
 
@@ -156,28 +156,28 @@ impl Problem {
     }
 
     /// Names the bound at which the store is.
-    fn over(self, bound: String) -> Problem {
-        self.fact("bound", bound).retry_after_ms(FULL_RETRY_MS)
+    fn with_limit(self, bound: String) -> Problem {
+        self.with("bound", bound).retry_after_ms(FULL_RETRY_MS)
     }
 
     /// Returns the error for something that is compressed.
-    pub fn compressed(case: Case, what: &str) -> Problem {
+    pub fn compressed(reason: Reason, what: &str) -> Problem {
         let detail = format!("{what} is compressed, which the store does not support");
-        Problem::new(case, detail).fact(ACCEPTED, "identity")
+        Problem::new(reason, detail).with(ACCEPT_ENCODING_KEY, "identity")
     }
 
     /// Converts the error to the result of one item of a batch.
     pub fn into_item(self) -> v1::ItemError {
         v1::ItemError {
-            code: self.case.code() as i32,
-            reason: self.case.reason().to_owned(),
+            code: self.reason.code() as i32,
+            reason: self.reason.as_str().to_owned(),
             message: self.detail,
         }
     }
 }
 
 /// The fact that tells a caller what it can send instead of something compressed.
-pub(crate) const ACCEPTED: &str = "accept_encoding";
+pub(crate) const ACCEPT_ENCODING_KEY: &str = "accept_encoding";
 
 /// Retry advice for a request that was refused because of a full disk, in milliseconds.
 const DISK_RETRY_MS: u64 = 5_000;
@@ -186,8 +186,8 @@ const FULL_RETRY_MS: u64 = 1_000;
 
 impl From<v1::ItemError> for Problem {
     fn from(error: v1::ItemError) -> Problem {
-        let case = Case::parse(&error.reason).unwrap_or(Case::Internal);
-        Problem::new(case, error.message)
+        let reason = Reason::parse(&error.reason).unwrap_or(Reason::Internal);
+        Problem::new(reason, error.message)
     }
 }
 
@@ -203,7 +203,7 @@ impl From<Invalid> for Problem {
 impl From<Error> for Problem {
     fn from(error: Error) -> Problem {
         let detail = error.to_string();
-        let of = |case| Problem::new(case, detail);
+        let problem = |reason| Problem::new(reason, detail);
         match error {
             Error::Rejected(rejection) => rejection.into(),
             Error::Unavailable {
@@ -211,23 +211,23 @@ impl From<Error> for Problem {
                 retry_after_ms,
                 ..
             } => {
-                let case = match cause {
-                    UnavailableCause::NoLeader => Case::NoLeader,
-                    UnavailableCause::NotReady => Case::NotReady,
+                let reason = match cause {
+                    UnavailableCause::NoLeader => Reason::NoLeader,
+                    UnavailableCause::NotReady => Reason::NotReady,
                 };
-                of(case).retry_after_ms(retry_after_ms)
+                problem(reason).retry_after_ms(retry_after_ms)
             }
             Error::Overloaded {
                 bound,
                 retry_after_ms,
             } => {
-                let problem = of(Case::Quota).fact("bound", bound);
+                let problem = problem(Reason::Quota).with("bound", bound);
                 problem.retry_after_ms(retry_after_ms)
             }
-            Error::DiskHighWater => of(Case::DiskHighWater).retry_after_ms(DISK_RETRY_MS),
-            Error::OutcomeUnknown { .. } => of(Case::OutcomeUnknown),
-            Error::TooLarge { bound } => of(Case::TooLarge).fact("bound", bound),
-            Error::Compacted => of(Case::Compacted),
+            Error::DiskHighWater => problem(Reason::DiskHighWater).retry_after_ms(DISK_RETRY_MS),
+            Error::OutcomeUnknown { .. } => problem(Reason::OutcomeUnknown),
+            Error::TooLarge { bound } => problem(Reason::TooLarge).with("bound", bound),
+            Error::Compacted => problem(Reason::Compacted),
         }
     }
 }
@@ -235,47 +235,49 @@ impl From<Error> for Problem {
 impl From<Rejection> for Problem {
     fn from(rejection: Rejection) -> Problem {
         let detail = rejection.to_string();
-        let of = |case| Problem::new(case, detail);
+        let problem = |reason| Problem::new(reason, detail);
         match rejection {
-            Rejection::Duplicate { id } => of(Case::Duplicate).fact("id", id),
-            Rejection::TaskNotFound { id } => of(Case::TaskNotFound).fact("id", id),
-            Rejection::LeaseLost { id } => of(Case::LeaseLost).fact("id", id),
-            Rejection::IdTooOld { id } => of(Case::IdTooOld).fact("id", id),
-            Rejection::PayloadGone { id } => of(Case::PayloadGone).fact("id", id),
-            Rejection::ParentStarted { id } => of(Case::WrongState).fact("id", id),
+            Rejection::Duplicate { id } => problem(Reason::Duplicate).with("id", id),
+            Rejection::TaskNotFound { id } => problem(Reason::TaskNotFound).with("id", id),
+            Rejection::LeaseLost { id } => problem(Reason::LeaseLost).with("id", id),
+            Rejection::IdTooOld { id } => problem(Reason::IdTooOld).with("id", id),
+            Rejection::PayloadGone { id } => problem(Reason::PayloadGone).with("id", id),
+            Rejection::ParentStarted { id } => problem(Reason::WrongState).with("id", id),
             Rejection::GivenUp { id, state } => match state {
-                TaskState::Cancelled => of(Case::TaskCancelled).fact("id", id),
-                _ => of(Case::TaskDiscarded).fact("id", id),
+                TaskState::Cancelled => problem(Reason::TaskCancelled).with("id", id),
+                _ => problem(Reason::TaskDiscarded).with("id", id),
             },
-            Rejection::WrongState { id, state } => {
-                of(Case::WrongState).fact("id", id).fact("state", state)
-            }
-            Rejection::RecordLeaseLost { key } => of(Case::LeaseLost).fact("key", key),
-            Rejection::NotANumber { key } => of(Case::NotANumber).fact("key", key),
+            Rejection::WrongState { id, state } => problem(Reason::WrongState)
+                .with("id", id)
+                .with("state", state),
+            Rejection::RecordLeaseLost { key } => problem(Reason::LeaseLost).with("key", key),
+            Rejection::NotANumber { key } => problem(Reason::NotANumber).with("key", key),
             Rejection::RequestIdReused { request_id } => {
-                of(Case::RequestIdReused).fact("request_id", request_id)
+                problem(Reason::RequestIdReused).with("request_id", request_id)
             }
-            Rejection::QueueInUse { queue, .. } => of(Case::WrongState).fact("queue", queue),
-            Rejection::ScheduleNotFound { name } => of(Case::ScheduleNotFound).fact("name", name),
+            Rejection::QueueInUse { queue, .. } => problem(Reason::WrongState).with("queue", queue),
+            Rejection::ScheduleNotFound { name } => {
+                problem(Reason::ScheduleNotFound).with("name", name)
+            }
             Rejection::FeatureNotActive { level } => {
-                of(Case::FeatureNotActive).fact("level", level)
+                problem(Reason::FeatureNotActive).with("level", level)
             }
             Rejection::Contradiction { .. } | Rejection::ChangedTwice { .. } => {
-                of(Case::InvalidField)
+                problem(Reason::InvalidField)
             }
-            Rejection::Full { bound } => of(Case::QueueFull).over(bound),
-            Rejection::Quota { bound } => of(Case::Quota).over(bound),
+            Rejection::Full { bound } => problem(Reason::QueueFull).with_limit(bound),
+            Rejection::Quota { bound } => problem(Reason::Quota).with_limit(bound),
             Rejection::AtLimit { limit, most } => {
-                let case = match limit {
-                    Limit::WriteBytes => Case::Quota,
-                    _ => Case::QueueFull,
+                let reason = match limit {
+                    Limit::WriteBytes => Reason::Quota,
+                    _ => Reason::QueueFull,
                 };
-                of(case).over(format!("{most} {}", limit.words()))
+                problem(reason).with_limit(format!("{most} {}", limit.words()))
             }
-            Rejection::NotAllowed(denial) => of(Case::NotAllowed)
-                .fact("caller", denial.caller)
-                .fact("right", denial.right)
-                .fact("scope", denial.scope),
+            Rejection::NotAllowed(denial) => problem(Reason::NotAllowed)
+                .with("caller", denial.caller)
+                .with("right", denial.right)
+                .with("scope", denial.scope),
         }
     }
 }
@@ -295,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn every_error_of_the_service_has_its_row() {
+    fn service_errors_map_to_their_code_status_and_reason() {
         let unavailable = |cause| Error::Unavailable {
             cause,
             reason: "r".into(),
@@ -347,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_field_is_named_with_its_bound_in_both_protocols() {
+    fn an_invalid_field_error_names_the_field_and_constraint() {
         let problem = Problem::field("tasks[3].priority", "must be 0 to 9");
         let grpc = Status::from(problem.clone());
         assert_eq!(grpc.message(), "tasks[3].priority must be 0 to 9");
@@ -360,6 +362,9 @@ mod tests {
             details.bad_request().unwrap().field_violations[0].field,
             "tasks[3].priority"
         );
-        assert_eq!(problem.facts[0], ("field", "tasks[3].priority".to_owned()));
+        assert_eq!(
+            problem.metadata[0],
+            ("field", "tasks[3].priority".to_owned())
+        );
     }
 }

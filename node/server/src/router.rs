@@ -13,60 +13,60 @@ use taskstore_api::{INCARNATION_HEADER, frames};
 use tonic::Status;
 
 use crate::auth::Token;
-use crate::auth::origin_check::Sites;
-use crate::error::{Case, Problem};
+use crate::auth::origin_check::OriginCheck;
+use crate::error::{ApiResult, Problem, Reason};
 use crate::grpc::{self, stream};
-use crate::handlers::dispatch::Calls;
+use crate::handlers::dispatch::Dispatcher;
 use crate::handlers::operations::Operation;
-use crate::http::routes::{Found, route};
-use crate::net::backpressure::Answer;
-use crate::net::connection::OfConnection;
-use crate::port::{self, Front};
+use crate::http::routes::{RouteMatch, route};
+use crate::net::backpressure::ResponseBody;
+use crate::net::connection::ConnectionState;
+use crate::port::{self, ClientPort};
 use crate::{sqs, ui};
 
 /// Returns the client port, with gRPC, JSON and SQS side by side. `incarnation` is that of this member.
-pub fn router(calls: Calls, incarnation: u16, sites: Sites) -> axum::Router {
-    let front = Arc::new(Front {
-        calls,
+pub fn router(dispatcher: Dispatcher, incarnation: u16, origin_check: OriginCheck) -> axum::Router {
+    let port = Arc::new(ClientPort {
+        dispatcher,
         incarnation,
-        sites,
-        bodies: Default::default(),
-        unread: Default::default(),
+        origin_check,
+        request_budget: Default::default(),
+        response_budget: Default::default(),
     });
-    axum::Router::new().fallback(move |request: Request| front.clone().answer(request))
+    axum::Router::new().fallback(move |request: Request| port.clone().serve(request))
 }
 
 /// What a request asks for, in its caller's protocol.
-enum Asked {
+enum Target {
     Grpc(Option<&'static Operation>),
-    Http(Result<Found, Problem>),
+    Http(ApiResult<RouteMatch>),
     Sqs,
 }
 
-impl Front {
+impl ClientPort {
     /// Answers a request. Every answer names the incarnation of this member.
-    pub async fn answer(self: Arc<Self>, request: Request) -> Response {
+    async fn serve(self: Arc<Self>, request: Request) -> Response {
         let is_head = *request.method() == Method::HEAD;
         let is_http1 = request.version() < Version::HTTP_2;
         let protocol = Protocol::of(request.headers());
-        let admitted = port::check_incarnation_header(self.incarnation, request.headers());
-        let answered = match admitted.and_then(|()| self.sites.admit(&request)) {
+        let precheck = port::check_incarnation_header(self.incarnation, request.headers());
+        let result = match precheck.and_then(|()| self.origin_check.check(&request)) {
             Ok(()) if protocol == Protocol::Grpc && request.uri().path() == frames::PATH => {
                 stream::connect(&self, request)
             }
-            Ok(()) => self.admitted(protocol, request).await,
+            Ok(()) => self.serve_unary(protocol, request).await,
             Err(problem) => Err(problem),
         };
-        let mut response = answered.unwrap_or_else(|problem| match protocol {
+        let mut response = result.unwrap_or_else(|problem| match protocol {
             Protocol::Grpc => Status::from(problem).into_http(),
             Protocol::Http => problem.into_response(),
-            Protocol::Sqs => sqs::refusal(problem),
+            Protocol::Sqs => sqs::error_response(problem),
         });
         let headers = response.headers_mut();
         headers.insert(INCARNATION_HEADER, self.incarnation.into());
         // A member that stops ends HTTP/1 connections with their next answer. Closing an idle one could cut off a
         // request that is on its way. HTTP/2 can announce the end, which the port does when it closes.
-        if is_http1 && self.calls.is_closing() {
+        if is_http1 && self.dispatcher.is_closing() {
             headers.insert(CONNECTION, HeaderValue::from_static("close"));
         }
         match is_head {
@@ -76,61 +76,67 @@ impl Front {
         }
     }
 
-    async fn admitted(&self, protocol: Protocol, request: Request) -> Result<Response, Problem> {
+    async fn serve_unary(&self, protocol: Protocol, request: Request) -> ApiResult<Response> {
         let path = request.uri().path();
-        let asked = match protocol {
-            Protocol::Grpc => Asked::Grpc(Operation::of_grpc(path)),
-            Protocol::Http => Asked::Http(route(request.method(), path)),
-            Protocol::Sqs => Asked::Sqs,
+        let target = match protocol {
+            Protocol::Grpc => Target::Grpc(Operation::by_grpc_path(path)),
+            Protocol::Http => Target::Http(route(request.method(), path)),
+            Protocol::Sqs => Target::Sqs,
         };
-        let operation = match &asked {
-            Asked::Grpc(operation) => *operation,
-            Asked::Http(Ok(found)) => Some(found.operation),
-            Asked::Http(Err(_)) | Asked::Sqs => None,
+        let operation = match &target {
+            Target::Grpc(operation) => *operation,
+            Target::Http(Ok(matched)) => Some(matched.operation),
+            Target::Http(Err(_)) | Target::Sqs => None,
         };
-        let connection = OfConnection::of(&request);
-        self.unread
-            .admit(operation.is_some_and(Operation::is_brief), &connection)?;
+        let connection = ConnectionState::of(&request);
+        self.response_budget.admit(
+            operation.is_some_and(Operation::has_small_response),
+            &connection,
+        )?;
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD)
             || operation.is_some_and(Operation::is_read);
         let (head, body) = request.into_parts();
-        let (body, held) = self.bodies.count(body);
-        let calls = self
-            .calls
-            .of(|| port::shown(Token::of(&head.headers), &connection));
+        let (body, request_permit) = self.request_budget.count(body);
+        let dispatcher = self
+            .dispatcher
+            .for_client(|| port::credentials(Token::bearer(&head.headers), &connection));
         let request = Request::from_parts(head, body);
-        let answer = async {
-            match asked {
-                Asked::Grpc(operation) => grpc::answer(&calls, operation, request).await,
-                Asked::Http(found) => {
-                    let file = ui::answer(&request);
+        let response = async {
+            match target {
+                Target::Grpc(operation) => grpc::serve(&dispatcher, operation, request).await,
+                Target::Http(matched) => {
+                    let file = ui::serve(&request);
                     match file {
-                        Some(file) => whole(file?).await,
-                        None => whole(crate::http::answer(&calls, found, request).await?).await,
+                        Some(file) => buffer(file?).await,
+                        None => {
+                            buffer(crate::http::serve(&dispatcher, matched, request).await?).await
+                        }
                     }
                 }
-                Asked::Sqs => {
-                    let is_https = matches!(self.sites, Sites::Https);
-                    whole(sqs::answer(&calls, is_https, request).await?).await
+                Target::Sqs => {
+                    let is_https = matches!(self.origin_check, OriginCheck::Https);
+                    buffer(sqs::serve(&dispatcher, is_https, request).await?).await
                 }
             }
         };
-        let answered = port::with_timeout(answer).await;
-        held.check()?;
-        let (head, bytes) = answered?.into_parts();
-        let room = self.unread.take(bytes.len(), is_read, &connection)?;
+        let result = port::with_timeout(response).await;
+        request_permit.check()?;
+        let (head, bytes) = result?.into_parts();
+        let permit = self
+            .response_budget
+            .take(bytes.len(), is_read, &connection)?;
         let trailers = (protocol == Protocol::Grpc).then(|| grpc::trailers(&Status::ok("")));
-        let answer = Answer::new(bytes, room, trailers);
-        Ok(Response::from_parts(head, Body::new(answer)))
+        let response = ResponseBody::new(bytes, permit, trailers);
+        Ok(Response::from_parts(head, Body::new(response)))
     }
 }
 
-async fn whole(response: Response) -> Result<http::Response<Bytes>, Problem> {
+async fn buffer(response: Response) -> ApiResult<http::Response<Bytes>> {
     let (head, body) = response.into_parts();
     match body.collect().await {
-        Ok(whole) => Ok(http::Response::from_parts(head, whole.to_bytes())),
+        Ok(body) => Ok(http::Response::from_parts(head, body.to_bytes())),
         Err(_) => Err(Problem::new(
-            Case::Internal,
+            Reason::Internal,
             "failed to encode the response",
         )),
     }
@@ -149,7 +155,7 @@ impl Protocol {
         let content_type = headers.get(CONTENT_TYPE).map(|value| value.as_bytes());
         match content_type.is_some_and(|value| value.starts_with(b"application/grpc")) {
             true => Protocol::Grpc,
-            false if sqs::is_asked(headers) => Protocol::Sqs,
+            false if sqs::matches(headers) => Protocol::Sqs,
             false => Protocol::Http,
         }
     }

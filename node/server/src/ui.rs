@@ -8,8 +8,8 @@ use http::header::{
 };
 use http::{HeaderMap, Method, Request, StatusCode};
 
-use crate::error::Problem;
-use crate::http::routes::{is_served_by, not_allowed};
+use crate::error::ApiResult;
+use crate::http::routes::{method_matches, not_allowed};
 
 const HTML: &str = "text/html; charset=utf-8";
 const CSS: &str = "text/css; charset=utf-8";
@@ -27,14 +27,14 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /// Answers a request for the page. Returns `None` for everything that belongs to the API.
-pub fn answer(request: &Request<Body>) -> Option<Result<Response, Problem>> {
+pub fn serve(request: &Request<Body>) -> Option<ApiResult<Response>> {
     let (method, path) = (request.method(), request.uri().path());
-    let leads_here = path == "/ui" || path == "/" && wants_html(request.headers());
-    let found = FILES.iter().find(|(place, _, _)| *place == path);
-    if !leads_here && found.is_none() {
+    let is_redirect = path == "/ui" || path == "/" && wants_html(request.headers());
+    let found = FILES.iter().find(|(file_path, _, _)| *file_path == path);
+    if !is_redirect && found.is_none() {
         return None;
     }
-    if !is_served_by(method, &Method::GET) {
+    if !method_matches(method, &Method::GET) {
         return Some(Err(not_allowed(method, path, &[&Method::GET])));
     }
     Some(Ok(match found {

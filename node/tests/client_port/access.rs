@@ -10,9 +10,9 @@ use http::Method;
 use http::header::AUTHORIZATION;
 use prost::Message;
 use serde_json::json;
-use server::auth::Callers;
-use server::auth::origin_check::Sites;
-use server::handlers::dispatch::Calls;
+use server::auth::Authenticator;
+use server::auth::origin_check::OriginCheck;
+use server::handlers::dispatch::Dispatcher;
 use service::request::{Error, Request, Response};
 use service::{Door, Rules};
 use state::access::read;
@@ -23,9 +23,9 @@ use tonic::Code;
 use tower::ServiceExt;
 
 use crate::fixture::*;
-use crate::stream::Caller;
+use crate::stream::CallStream;
 
-const RIGHTS: [&str; 5] = ["Create", "Work", "Read", "Write", "Manage"];
+const PERMISSIONS: [&str; 5] = ["Create", "Work", "Read", "Write", "Manage"];
 
 /// Returns the token of a caller: its name, repeated.
 pub fn token(name: &str) -> String {
@@ -46,7 +46,7 @@ pub fn rule(token: &str, may: &[&str], namespace: &str) -> v1::AccessRule {
             token: token.into(),
             ..v1::AccessCaller::default()
         }],
-        may: may.iter().map(|right| (*right).into()).collect(),
+        may: may.iter().map(|permission| (*permission).into()).collect(),
         namespaces: vec![namespace.into()],
         ..v1::AccessRule::default()
     }
@@ -54,47 +54,52 @@ pub fn rule(token: &str, may: &[&str], namespace: &str) -> v1::AccessRule {
 
 /// A port of a store in which each right has a caller of its own.
 fn port() -> (Port, watch::Sender<Option<Arc<AccessRow>>>) {
-    let each = RIGHTS.iter().map(|right| rule(right, &[right], "n"));
-    let (sender, standing) = watch::channel(Some(rules(each.collect())));
-    let mut port = Port::agreeable();
-    port.callers = callers(&RIGHTS);
-    assert!(port.door.rules.set(standing).is_ok());
+    let each = PERMISSIONS
+        .iter()
+        .map(|permission| rule(permission, &[permission], "n"));
+    let (sender, current) = watch::channel(Some(rules(each.collect())));
+    let mut port = Port::succeeding();
+    port.authenticator = authenticator(&PERMISSIONS);
+    assert!(port.door.rules.set(current).is_ok());
     (port, sender)
 }
 
 /// Returns callers with a token for each of the names.
-pub fn callers(names: &[impl AsRef<str>]) -> Arc<Callers> {
-    let folder = tempfile::tempdir().unwrap();
+pub fn authenticator(names: &[impl AsRef<str>]) -> Arc<Authenticator> {
+    let dir = tempfile::tempdir().unwrap();
     for name in names {
         let name = name.as_ref();
-        fs::write(folder.path().join(name), token(name)).unwrap();
+        fs::write(dir.path().join(name), token(name)).unwrap();
     }
-    Arc::new(Callers::new(Some(folder.path()), watch::Sender::default()))
+    Arc::new(Authenticator::new(
+        Some(dir.path()),
+        watch::Sender::default(),
+    ))
 }
 
 #[tokio::test]
-async fn grpc_and_a_stream_of_calls_pass_the_same_check() {
+async fn grpc_and_the_call_stream_authenticate_alike() {
     let (port, _rules) = port();
     let create = v1::CreateRequest {
         namespace: "n".into(),
         queue: "q".into(),
         task: Some(v1::NewTask::default()),
     };
-    let ask = async |caller: Option<&str>| {
+    let send = async |caller: Option<&str>| {
         let mut request = tonic::Request::new(create.clone());
         if let Some(caller) = caller {
-            let shown = format!("Bearer {}", token(caller)).parse().unwrap();
-            request.metadata_mut().insert("authorization", shown);
+            let header = format!("Bearer {}", token(caller)).parse().unwrap();
+            request.metadata_mut().insert("authorization", header);
         }
-        let answer = port.grpc().create(request).await;
-        answer.map_or_else(|status| status.code(), |_| Code::Ok)
+        let response = port.grpc().create(request).await;
+        response.map_or_else(|status| status.code(), |_| Code::Ok)
     };
-    assert_eq!(ask(None).await, Code::Unauthenticated);
-    assert_eq!(ask(Some("Nobody")).await, Code::Unauthenticated);
-    assert_eq!(ask(Some("Work")).await, Code::PermissionDenied);
-    assert_eq!(ask(Some("Create")).await, Code::Ok);
+    assert_eq!(send(None).await, Code::Unauthenticated);
+    assert_eq!(send(Some("Nobody")).await, Code::Unauthenticated);
+    assert_eq!(send(Some("Work")).await, Code::PermissionDenied);
+    assert_eq!(send(Some("Create")).await, Code::Ok);
 
-    let mut caller = Caller::of(port.router()).await;
+    let mut caller = CallStream::open(port.router()).await;
     let call = |number, token| CallRequest {
         number,
         token,
@@ -111,17 +116,14 @@ async fn grpc_and_a_stream_of_calls_pass_the_same_check() {
         (5, token("Nobody"), Err("TOKEN_INVALID")),
     ] {
         caller.calls.send(call(number, token)).await.unwrap();
-        let (answered, result) = caller.answer().await;
+        let (got, result) = caller.response().await;
         let result = result.map(drop);
-        assert_eq!(
-            (answered, result),
-            (number, expected.map_err(str::to_owned))
-        );
+        assert_eq!((got, result), (number, expected.map_err(str::to_owned)));
     }
 }
 
 #[tokio::test]
-async fn a_refusal_names_caller_right_and_scope_and_never_a_token() {
+async fn a_denial_names_caller_permission_and_scope_but_no_token() {
     let (port, _rules) = port();
     let request = http::Request::get("/v1/namespaces/n/queues/q/stats")
         .header(AUTHORIZATION, format!("Bearer {}", token("Work")))
@@ -146,9 +148,9 @@ async fn a_refusal_names_caller_right_and_scope_and_never_a_token() {
 }
 
 /// A service in which all requests wait for ever.
-struct Empty(Rules);
+struct Hanging(Rules);
 
-impl Door for Empty {
+impl Door for Hanging {
     fn call(&self, _: Request, _: Instant) -> BoxFuture<'_, Result<Response, Error>> {
         Box::pin(std::future::pending())
     }
@@ -159,10 +161,10 @@ impl Door for Empty {
 }
 
 #[tokio::test]
-async fn a_request_that_waits_ends_when_its_right_is_taken_away() {
+async fn a_long_poll_ends_when_its_permission_is_revoked() {
     let wait = json!({"wait_ms": 60_000}).to_string();
     let write = json!({"wait_ms": 60_000, "effects": [{"delete": {"key": "a"}}]}).to_string();
-    for (right, method, path, body) in [
+    for (permission, method, path, body) in [
         ("Work", Method::POST, "queues/q/tasks:claim", wait),
         (
             "Read",
@@ -176,17 +178,17 @@ async fn a_request_that_waits_ends_when_its_right_is_taken_away() {
         let may = |namespaces: &[&str]| {
             let namespaces = namespaces
                 .iter()
-                .map(|namespace| rule(right, &[right], namespace));
+                .map(|namespace| rule(permission, &[permission], namespace));
             Some(rules(namespaces.collect()))
         };
-        let (sender, standing) = watch::channel(may(&["n"]));
-        let calls = Calls::new(Arc::new(Empty(standing)), Arc::default());
-        let calls = calls.with_callers(callers(&RIGHTS));
-        let router = server::router(calls, INCARNATION, Sites::Https);
+        let (sender, current) = watch::channel(may(&["n"]));
+        let dispatcher = Dispatcher::new(Arc::new(Hanging(current)), Arc::default());
+        let dispatcher = dispatcher.with_authenticator(authenticator(&PERMISSIONS));
+        let router = server::router(dispatcher, INCARNATION, OriginCheck::Https);
         let request = http::Request::builder()
             .method(method)
             .uri(format!("/v1/namespaces/n/{path}"))
-            .header(AUTHORIZATION, format!("Bearer {}", token(right)))
+            .header(AUTHORIZATION, format!("Bearer {}", token(permission)))
             .body(Body::from(body))
             .unwrap();
         let mut waiting = Box::pin(router.oneshot(request));
@@ -209,16 +211,16 @@ async fn an_open_store_ignores_tokens() {
         .header(AUTHORIZATION, "Bearer of-another-store")
         .body(Body::empty())
         .unwrap();
-    assert_eq!(Port::agreeable().send(request).await.0, 200);
+    assert_eq!(Port::succeeding().send(request).await.0, 200);
 }
 
 #[tokio::test]
-async fn the_files_of_the_page_are_free() {
+async fn the_ui_and_openapi_document_need_no_credentials() {
     let (port, _rules) = port();
     for path in ["/ui/", "/ui/script.js", "/v1/openapi.json"] {
         let request = http::Request::get(path).body(Body::empty()).unwrap();
-        let answer = port.router().oneshot(request).await.unwrap();
-        assert_eq!(answer.status(), 200, "{path}");
+        let response = port.router().oneshot(request).await.unwrap();
+        assert_eq!(response.status(), 200, "{path}");
     }
 }
 
@@ -260,7 +262,7 @@ async fn authentication_comes_before_validation_in_every_protocol() {
             assert_eq!(status.code(), expected, "{status}");
         }
 
-        let mut stream = Caller::of(port.router()).await;
+        let mut stream = CallStream::open(port.router()).await;
         let call = CallRequest {
             token: bearer.unwrap_or_default().into(),
             method: CREATE.into(),
@@ -268,7 +270,7 @@ async fn authentication_comes_before_validation_in_every_protocol() {
             ..CallRequest::default()
         };
         stream.calls.send(call).await.unwrap();
-        let reason = stream.answer().await.1.unwrap_err();
+        let reason = stream.response().await.1.unwrap_err();
         assert_eq!(reason.starts_with("TOKEN_"), !is_valid, "{reason}");
 
         for (action, body) in [

@@ -13,23 +13,23 @@ use tokio_util::sync::CancellationToken;
 use crate::fixture::*;
 
 #[tokio::test]
-async fn a_connection_that_does_not_read_is_answered_no_more_until_it_does() {
+async fn a_connection_is_throttled_until_it_reads_its_responses() {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let payload = Bytes::from(vec![7; PAYLOAD_BYTES_MAX]);
     let port = Port::new(move |request| match request {
         Request::Get { .. } => {
-            let mut task = found("a");
+            let mut task = task_view("a");
             task.task.payload = payload.clone();
             Ok(Response::Task(Box::new(task)))
         }
-        change => Ok(agree(change)),
+        change => Ok(success(change)),
     });
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let settings = Settings {
         security: Security::Plain,
         connections_max: 16,
-        newest_first: false,
+        evict_oldest: false,
         connections: Default::default(),
         connections_refused: Default::default(),
         grace: Duration::ZERO,
@@ -41,19 +41,19 @@ async fn a_connection_that_does_not_read_is_answered_no_more_until_it_does() {
     let client = client.http2_initial_stream_window_size(1 << 10).build();
     let client = client.unwrap();
     let url = format!("http://{address}/v1/namespaces/n/tasks/a?view=FULL");
-    let ask = || async { client.get(&url).send().await.unwrap() };
+    let send = || async { client.get(&url).send().await.unwrap() };
     let fit = UNREAD_CONNECTION_BYTES_MAX / PAYLOAD_BYTES_MAX;
     let mut unread = Vec::new();
-    let refused = loop {
-        let answer = ask().await;
-        match answer.status() {
-            StatusCode::OK => unread.push(answer),
-            _ => break answer,
+    let rejected = loop {
+        let response = send().await;
+        match response.status() {
+            StatusCode::OK => unread.push(response),
+            _ => break response,
         }
         assert!(unread.len() <= fit, "{} answers are kept", unread.len());
     };
-    assert_eq!(refused.status(), StatusCode::TOO_MANY_REQUESTS);
-    assert!(refused.headers().contains_key("retry-after"));
+    assert_eq!(rejected.status(), StatusCode::TOO_MANY_REQUESTS);
+    assert!(rejected.headers().contains_key("retry-after"));
     assert!(unread.len() > fit / 2, "{} answers", unread.len());
     // Small answers are sent regardless of the limit, so that a client learns that its change was made.
     let complete = client.post(format!("http://{address}/v1/namespaces/n/tasks/a:complete"));
@@ -63,10 +63,10 @@ async fn a_connection_that_does_not_read_is_answered_no_more_until_it_does() {
         .await
         .unwrap();
     assert_eq!(complete.status(), StatusCode::OK);
-    for answer in unread {
-        assert!(answer.bytes().await.unwrap().len() > PAYLOAD_BYTES_MAX);
+    for response in unread {
+        assert!(response.bytes().await.unwrap().len() > PAYLOAD_BYTES_MAX);
     }
-    assert_eq!(ask().await.status(), StatusCode::OK);
+    assert_eq!(send().await.status(), StatusCode::OK);
     stop.cancel();
     served.await.unwrap();
 }

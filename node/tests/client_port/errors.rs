@@ -19,7 +19,7 @@ use tower::ServiceExt;
 use crate::fixture::*;
 
 #[tokio::test]
-async fn what_the_service_refuses_has_one_meaning_in_both_protocols() {
+async fn service_errors_mean_the_same_in_both_protocols() {
     let id = TaskId::parse("a").unwrap();
     let cause = UnavailableCause::NoLeader;
     let table = [
@@ -98,8 +98,8 @@ async fn what_the_service_refuses_has_one_meaning_in_both_protocols() {
 }
 
 #[tokio::test]
-async fn unknown_paths_and_methods_are_told_in_the_callers_protocol() {
-    let port = Port::agreeable();
+async fn unknown_paths_and_methods_are_reported_in_the_clients_protocol() {
+    let port = Port::succeeding();
     let (status, problem) = port.http(Method::GET, "/v1/nothing", "").await;
     assert_eq!(
         (status, &problem["reason"]),
@@ -122,8 +122,8 @@ async fn unknown_paths_and_methods_are_told_in_the_callers_protocol() {
 }
 
 #[tokio::test]
-async fn a_caller_that_has_heard_of_a_later_incarnation_is_refused_in_both_protocols() {
-    let port = Port::agreeable();
+async fn a_client_that_has_seen_a_later_incarnation_is_rejected() {
+    let port = Port::succeeding();
     let header = taskstore_api::INCARNATION_HEADER;
     let stats = |known: &str| {
         http::Request::get("/v1/namespaces/n/queues/q/stats")
@@ -143,9 +143,9 @@ async fn a_caller_that_has_heard_of_a_later_incarnation_is_refused_in_both_proto
             (status, &reason),
             "{known}"
         );
-        assert_eq!(headers[header], "2", "every answer says which one it is");
+        assert_eq!(headers[header], "2", "every response has the incarnation");
     }
-    let asked = |known: &'static str| {
+    let request_with = |known: &'static str| {
         let mut request = tonic::Request::new(v1::QueueStatsRequest {
             namespace: "n".into(),
             queue: "q".into(),
@@ -156,32 +156,36 @@ async fn a_caller_that_has_heard_of_a_later_incarnation_is_refused_in_both_proto
             .insert(header, known.parse().unwrap());
         request
     };
-    let answer = port.grpc().queue_stats(asked("2")).await.unwrap();
-    assert_eq!(answer.metadata().get(header).unwrap(), "2");
-    let refused = port.grpc().queue_stats(asked("3")).await.unwrap_err();
-    assert_eq!(refused.code(), tonic::Code::FailedPrecondition);
-    let details = refused.get_error_details();
+    let response = port.grpc().queue_stats(request_with("2")).await.unwrap();
+    assert_eq!(response.metadata().get(header).unwrap(), "2");
+    let rejected = port
+        .grpc()
+        .queue_stats(request_with("3"))
+        .await
+        .unwrap_err();
+    assert_eq!(rejected.code(), tonic::Code::FailedPrecondition);
+    let details = rejected.get_error_details();
     assert_eq!(details.error_info().unwrap().reason, "WRONG_INCARNATION");
-    assert_eq!(refused.metadata().get(header).unwrap(), "2");
+    assert_eq!(rejected.metadata().get(header).unwrap(), "2");
 }
 
 /// Builds a request that sends this many bytes and then never ends.
 fn endless(bytes: usize) -> http::Request<Body> {
-    let begun = futures::stream::once(async move { Ok::<_, Infallible>(vec![b' '; bytes]) });
-    let body = begun.chain(futures::stream::pending());
+    let started = futures::stream::once(async move { Ok::<_, Infallible>(vec![b' '; bytes]) });
+    let body = started.chain(futures::stream::pending());
     http::Request::post(TASKS)
         .body(Body::from_stream(body))
         .unwrap()
 }
 
 #[tokio::test]
-async fn requests_that_never_end_take_a_bounded_part_of_the_memory() {
-    let port = Port::new(|request| Ok(agree(request)));
+async fn endless_requests_use_limited_memory() {
+    let port = Port::new(|request| Ok(success(request)));
     let router = port.router();
     let each = REQUEST_BYTES_MAX / 2;
-    let mut begun = JoinSet::new();
+    let mut started = JoinSet::new();
     for _ in 0..REQUESTS_BYTES_MAX / each {
-        begun.spawn(router.clone().oneshot(endless(each)));
+        started.spawn(router.clone().oneshot(endless(each)));
     }
     let task = || {
         let body = json!({"kind": "k"}).to_string();
@@ -192,21 +196,21 @@ async fn requests_that_never_end_take_a_bounded_part_of_the_memory() {
     while task().await.unwrap().status() != 429 {
         tokio::task::yield_now().await;
     }
-    begun.shutdown().await;
+    started.shutdown().await;
     assert_eq!(task().await.unwrap().status(), 201);
 }
 
 /// A client that compresses sends its message again, in an encoding that the answer names.
 #[tokio::test]
-async fn a_refused_compressed_message_says_what_is_accepted() {
-    let port = Port::agreeable();
+async fn a_compressed_request_is_rejected_with_the_accepted_encoding() {
+    let port = Port::succeeding();
     for path in ["/taskstore.v1.Tasks/Get", taskstore_api::frames::PATH] {
         let request = http::Request::post(path)
             .header("content-type", "application/grpc")
             .header("grpc-encoding", "gzip");
         let request = request.body(Body::empty()).unwrap();
-        let answer = port.router().oneshot(request).await.unwrap();
-        let headers = answer.headers();
+        let response = port.router().oneshot(request).await.unwrap();
+        let headers = response.headers();
         let unimplemented = (Code::Unimplemented as i32).to_string();
         assert_eq!(headers["grpc-status"], unimplemented.as_str(), "{path}");
         assert_eq!(headers["grpc-accept-encoding"], "identity", "{path}");

@@ -11,9 +11,9 @@ use http::{Method, StatusCode};
 use http_body_util::BodyExt;
 use prost::Message as _;
 use serde_json::Value;
-use server::auth::Callers;
-use server::auth::origin_check::Sites;
-use server::handlers::dispatch::Calls;
+use server::auth::Authenticator;
+use server::auth::origin_check::OriginCheck;
+use server::handlers::dispatch::Dispatcher;
 use service::metrics::Metrics;
 use service::request::{Error, Here, MemberView, Records, Request, Response, Schedules};
 use service::{Door, Rules};
@@ -32,22 +32,22 @@ use taskstore_api::v1;
 use taskstore_api::v1::tasks_client::TasksClient;
 use tower::ServiceExt;
 
-pub type Rote = Box<dyn Fn(&Request) -> Result<Response, Error> + Send + Sync>;
+pub type Script = Box<dyn Fn(&Request) -> Result<Response, Error> + Send + Sync>;
 
 /// The incarnation of the answering member.
 pub const INCARNATION: u16 = 2;
 
-pub struct Fake {
-    pub rote: Rote,
+pub struct FakeService {
+    pub script: Script,
     pub seen: Mutex<VecDeque<(Request, Instant)>>,
     pub rules: OnceLock<Rules>,
 }
 
-impl Door for Fake {
+impl Door for FakeService {
     fn call(&self, request: Request, deadline: Instant) -> BoxFuture<'_, Result<Response, Error>> {
-        let answer = (self.rote)(&request);
+        let response = (self.script)(&request);
         self.seen.lock().unwrap().push_back((request, deadline));
-        Box::pin(async { answer })
+        Box::pin(async { response })
     }
 
     fn rules(&self) -> Option<&Rules> {
@@ -56,28 +56,30 @@ impl Door for Fake {
 }
 
 pub struct Port {
-    pub door: Arc<Fake>,
+    pub door: Arc<FakeService>,
     pub metrics: Arc<Metrics>,
-    pub callers: Arc<Callers>,
+    pub authenticator: Arc<Authenticator>,
 }
 
 impl Port {
-    pub fn new(rote: impl Fn(&Request) -> Result<Response, Error> + Send + Sync + 'static) -> Port {
-        let door = Arc::new(Fake {
-            rote: Box::new(rote),
+    pub fn new(
+        script: impl Fn(&Request) -> Result<Response, Error> + Send + Sync + 'static,
+    ) -> Port {
+        let door = Arc::new(FakeService {
+            script: Box::new(script),
             seen: Mutex::default(),
             rules: OnceLock::new(),
         });
         Port {
             door,
             metrics: Arc::default(),
-            callers: Arc::default(),
+            authenticator: Arc::default(),
         }
     }
 
     /// Returns a port whose service answers every request with success.
-    pub fn agreeable() -> Port {
-        Port::new(|request| Ok(agree(request)))
+    pub fn succeeding() -> Port {
+        Port::new(|request| Ok(success(request)))
     }
 
     pub fn failing(error: Error) -> Port {
@@ -85,12 +87,12 @@ impl Port {
     }
 
     pub fn router(&self) -> axum::Router {
-        let calls = Calls::new(self.door.clone(), self.metrics.clone());
-        let calls = calls.with_callers(self.callers.clone());
-        let sites = Sites::Http {
+        let dispatcher = Dispatcher::new(self.door.clone(), self.metrics.clone());
+        let dispatcher = dispatcher.with_authenticator(self.authenticator.clone());
+        let origin_check = OriginCheck::Http {
             hosts: vec!["tasks.example.com".to_owned()],
         };
-        server::router(calls, INCARNATION, sites)
+        server::router(dispatcher, INCARNATION, origin_check)
     }
 
     pub fn grpc(&self) -> TasksClient<axum::Router> {
@@ -136,7 +138,7 @@ pub fn name(text: &str) -> Name {
     Name::parse(text).unwrap()
 }
 
-pub fn found(id: &str) -> Shown {
+pub fn task_view(id: &str) -> Shown {
     let task = v1::Task {
         namespace: "n".into(),
         queue: "q".into(),
@@ -216,7 +218,7 @@ fn queue() -> v1::Queue {
     }
 }
 
-pub fn agree(request: &Request) -> Response {
+pub fn success(request: &Request) -> Response {
     match request {
         Request::Write(Command::Create(create)) => {
             let created = |task: &NewTask| {
@@ -281,13 +283,13 @@ pub fn agree(request: &Request) -> Response {
         }
         Request::Write(_) => Response::Outcome(Outcome::Done),
         Request::Claim { .. } => Response::Claimed(vec![Claimed {
-            task: found("a"),
+            task: task_view("a"),
             token: Token((1 << 48) + 9),
             lease_ms: 30_000,
         }]),
-        Request::Get { .. } => Response::Task(Box::new(found("a"))),
+        Request::Get { .. } => Response::Task(Box::new(task_view("a"))),
         Request::List(_) => Response::Page(Page {
-            tasks: vec![found("a")],
+            tasks: vec![task_view("a")],
             next_after_seq: 7,
             revision: 44,
         }),
@@ -298,7 +300,7 @@ pub fn agree(request: &Request) -> Response {
             }),
             ..queue()
         })),
-        Request::Called { request, .. } => agree(request),
+        Request::Called { request, .. } => success(request),
         Request::TellTime => Response::Time { unix_ms: 1 },
         Request::GetRecords { .. } | Request::ListRecords(_) => Response::Records(Records {
             records: vec![record("a/b")],
@@ -314,14 +316,14 @@ pub fn agree(request: &Request) -> Response {
                     }
                     _ => written(),
                 },
-                command => match agree(&Request::Write(command.clone())) {
+                command => match success(&Request::Write(command.clone())) {
                     Response::Outcome(outcome) => outcome,
                     other => panic!("{other:?}"),
                 },
             });
             Response::Outcomes(each.collect())
         }
-        Request::Here(Here::Read { read, .. }) => agree(read),
+        Request::Here(Here::Read { read, .. }) => success(read),
         Request::Here(Here::Changes { .. }) => Response::Changes(Changes {
             changes: vec![Change {
                 record: record("a/b"),

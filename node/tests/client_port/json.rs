@@ -11,17 +11,17 @@ use crate::fixture::*;
 
 /// Creates a task from a body and returns the task that the service got.
 async fn created(port: &Port, body: impl Into<axum::body::Body>) -> NewTask {
-    let (status, answer) = port.http(Method::POST, TASKS, body).await;
-    assert_eq!(status, 201, "{answer}");
+    let (status, response) = port.http(Method::POST, TASKS, body).await;
+    assert_eq!(status, 201, "{response}");
     let Some(Request::Write(Command::Create(create))) = port.seen() else {
-        panic!("{answer}")
+        panic!("{response}")
     };
     create.tasks.into_iter().next().unwrap()
 }
 
 #[tokio::test]
 async fn a_task_means_the_same_in_every_form_that_protobuf_reads() {
-    let port = Port::agreeable();
+    let port = Port::succeeding();
     let plain =
         r#"{"id": "a", "priority": 3, "lease_ms": 5000, "attempts_max": 2, "payload": "+/8="}"#;
     let expected = created(&port, plain).await;
@@ -44,7 +44,7 @@ async fn a_task_means_the_same_in_every_form_that_protobuf_reads() {
 async fn an_object_is_sent_and_read_without_base64() {
     let payload = r#"{"to": ["a@example.com"], "sum": 12345678901234567890.50}"#;
     let port = Port::new(move |request| {
-        Ok(match agree(request) {
+        Ok(match success(request) {
             Response::Claimed(mut tasks) => {
                 tasks[0].task.task.content_type = "application/json".into();
                 tasks[0].task.task.payload = payload.into();
@@ -77,8 +77,8 @@ async fn an_object_is_sent_and_read_without_base64() {
 }
 
 #[tokio::test]
-async fn a_body_that_cannot_be_read_is_refused_with_place_and_cause() {
-    let port = Port::agreeable();
+async fn a_malformed_body_is_rejected_with_position_and_cause() {
+    let port = Port::succeeding();
     let utf16: Vec<u8> = "\u{feff}{}"
         .encode_utf16()
         .flat_map(u16::to_le_bytes)
@@ -120,15 +120,15 @@ async fn a_body_that_cannot_be_read_is_refused_with_place_and_cause() {
         (deep.into_bytes(), "json", "nested deeper than 50 levels"),
     ];
     for (body, field, cause) in table {
-        let shown = String::from_utf8_lossy(&body).into_owned();
+        let excerpt = String::from_utf8_lossy(&body).into_owned();
         let (status, problem) = port.http(Method::POST, TASKS, body).await;
         assert_eq!(
             (status, &problem["field"]),
             (400, &json!(field)),
-            "{shown}: {problem}"
+            "{excerpt}: {problem}"
         );
         let detail = problem["detail"].as_str().unwrap();
-        assert!(detail.contains(cause), "{shown}: {detail}");
+        assert!(detail.contains(cause), "{excerpt}: {detail}");
     }
     let two = json!({"settles": [{"release": {"id": "a", "lease_token": "5"}, "fail": {"id": "a", "lease_token": "5"}}]});
     let (status, problem) = port.post("/v1/namespaces/n/tasks:settle", two).await;

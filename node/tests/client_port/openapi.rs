@@ -9,12 +9,12 @@ use service::request::{Request, Response};
 use crate::fixture::*;
 
 /// Checks a value against the schema at `place` in a document.
-fn check(document: &Value, place: &str, value: &Value) {
+fn check(document: &Value, pointer: &str, value: &Value) {
     let (mut schemas, mut compiler) = (Schemas::new(), Compiler::new());
     // This URL is only a name: the document is given here, and nothing is fetched.
     let name = "file:///document.json";
     compiler.add_resource(name, document.clone()).unwrap();
-    let schema = compiler.compile(&format!("{name}#{place}"), &mut schemas);
+    let schema = compiler.compile(&format!("{name}#{pointer}"), &mut schemas);
     let checked = schemas.validate(value, schema.unwrap());
     checked.unwrap_or_else(|error| panic!("{error:#}\n{value:#}"));
 }
@@ -27,7 +27,7 @@ async fn document(port: &Port) -> Value {
 
 #[tokio::test]
 async fn the_document_is_valid() {
-    let document = document(&Port::agreeable()).await;
+    let document = document(&Port::succeeding()).await;
     let openapi = serde_json::from_str(include_str!("openapi-3.1.json")).unwrap();
     check(&openapi, "", &document);
     let claim =
@@ -41,14 +41,14 @@ async fn the_document_is_valid() {
 }
 
 #[tokio::test]
-async fn the_port_takes_what_the_bounds_of_the_document_allow_and_no_more() {
-    let port = Port::agreeable();
+async fn the_server_enforces_exactly_the_documented_limits() {
+    let port = Port::succeeding();
     let document = document(&port).await;
     let schemas = &document["components"]["schemas"];
     let mut tried = Vec::new();
     for (name, schema) in schemas["NewTask"]["properties"].as_object().unwrap() {
         let bound = |keyword: &str| schema[keyword].as_u64().map(|max| max as usize);
-        let [most, more] = match (bound("maxItems"), bound("maxLength"), bound("maximum")) {
+        let [fits, more] = match (bound("maxItems"), bound("maxLength"), bound("maximum")) {
             (Some(max), _, _) => [max, max + 1].map(|items| json!(vec!["a"; items])),
             // The last four characters of the largest payload hold one byte.
             (_, Some(max), _) if name == "payload" => {
@@ -59,8 +59,8 @@ async fn the_port_takes_what_the_bounds_of_the_document_allow_and_no_more() {
             _ => continue,
         };
         // The fake service cannot create every task, but the port must not refuse the field.
-        let (_, answer) = port.post(TASKS, json!({name: most})).await;
-        assert!(answer["field"].is_null(), "{answer}");
+        let (_, response) = port.post(TASKS, json!({name: fits})).await;
+        assert!(response["field"].is_null(), "{response}");
         let (_, problem) = port.post(TASKS, json!({name: more})).await;
         assert_eq!(problem["field"], *name, "{problem}");
         tried.push(name.as_str());
@@ -75,7 +75,7 @@ async fn the_port_takes_what_the_bounds_of_the_document_allow_and_no_more() {
 /// A generated client can use only what the document names.
 #[tokio::test]
 async fn the_document_names_raw_values_and_conditional_requests() {
-    let document = document(&Port::agreeable()).await;
+    let document = document(&Port::succeeding()).await;
     let record = &document["paths"]["/v1/namespaces/{namespace}/records/{key}"];
     let headers = |method: &str| {
         let parameters = record[method]["parameters"].as_array().unwrap().iter();
@@ -87,10 +87,10 @@ async fn the_document_names_raw_values_and_conditional_requests() {
     let conditions = ["Idempotency-Key", "If-Match", "If-None-Match"];
     assert_eq!(headers("put"), conditions);
     assert_eq!(headers("delete"), conditions);
-    let answers = &record["get"]["responses"];
-    assert!(answers["200"]["content"]["application/octet-stream"].is_object());
+    let responses = &record["get"]["responses"];
+    assert!(responses["200"]["content"]["application/octet-stream"].is_object());
     for status in ["200", "304"] {
-        assert!(answers[status]["headers"]["ETag"].is_object(), "{status}");
+        assert!(responses[status]["headers"]["ETag"].is_object(), "{status}");
     }
     assert!(record["put"]["responses"]["304"].is_null());
 }
@@ -113,14 +113,14 @@ pub fn body(operation: &str) -> Value {
 }
 
 #[tokio::test]
-async fn every_operation_answers_as_the_document_says() {
+async fn every_response_matches_the_document() {
     let port = Port::new(|request| {
-        let mut answer = agree(request);
-        if let (Request::Get { .. }, Response::Task(found)) = (request, &mut answer) {
+        let mut response = success(request);
+        if let (Request::Get { .. }, Response::Task(found)) = (request, &mut response) {
             found.task.content_type = "application/json".into();
             found.task.payload = r#"{"to": "all"}"#.into();
         }
-        Ok(answer)
+        Ok(response)
     });
     let document = document(&port).await;
     let mut tried = 0;
@@ -138,7 +138,7 @@ async fn every_operation_answers_as_the_document_says() {
                     "{template}"
                 );
             }
-            let (status, answer) = match method.as_str() {
+            let (status, response) = match method.as_str() {
                 "get" => port.http(Method::GET, &path, "").await,
                 "put" => {
                     let takes_json =
@@ -157,10 +157,10 @@ async fn every_operation_answers_as_the_document_says() {
             };
             let escaped = template.replace('/', "~1");
             let escaped = escaped.replace('{', "%7B").replace('}', "%7D");
-            let place = format!(
+            let pointer = format!(
                 "/paths/{escaped}/{method}/responses/{status}/content/application~1json/schema"
             );
-            check(&document, &place, &answer);
+            check(&document, &pointer, &response);
             tried += 1;
         }
     }

@@ -19,8 +19,8 @@ use tower::ServiceExt;
 use crate::fixture::*;
 
 #[tokio::test]
-async fn a_create_says_the_same_in_both_protocols() {
-    let port = Port::agreeable();
+async fn a_create_is_the_same_in_both_protocols() {
+    let port = Port::succeeding();
     let (status, body) = port
         .post(
             TASKS,
@@ -67,8 +67,8 @@ async fn a_create_says_the_same_in_both_protocols() {
 }
 
 #[tokio::test]
-async fn an_id_and_a_claim_id_are_minted_where_the_caller_names_none() {
-    let port = Port::agreeable();
+async fn missing_task_and_claim_ids_are_generated() {
+    let port = Port::succeeding();
     let (_, body) = port.post(TASKS, json!({})).await;
     let id = uuid::Uuid::parse_str(body["id"].as_str().unwrap()).unwrap();
     assert_eq!(id.get_version_num(), 7);
@@ -82,17 +82,17 @@ async fn an_id_and_a_claim_id_are_minted_where_the_caller_names_none() {
 }
 
 #[tokio::test]
-async fn a_claim_waits_no_longer_than_its_caller() {
-    let port = Port::agreeable();
+async fn a_claim_waits_no_longer_than_the_clients_deadline() {
+    let port = Port::succeeding();
     let request = v1::ClaimRequest {
         namespace: "n".into(),
         queues: vec!["q".into(), "r".into()],
         wait_ms: 60_000,
         ..Default::default()
     };
-    let mut patient = tonic::Request::new(request);
-    patient.set_timeout(Duration::from_secs(5));
-    let claimed = port.grpc().claim(patient).await.unwrap().into_inner();
+    let mut with_timeout = tonic::Request::new(request);
+    with_timeout.set_timeout(Duration::from_secs(5));
+    let claimed = port.grpc().claim(with_timeout).await.unwrap().into_inner();
     assert_eq!(claimed.tasks[0].lease_token, (1 << 48) + 9);
     assert_eq!(claimed.tasks[0].task.as_ref().unwrap().payload, "abc");
     let (request, deadline) = port.door.seen.lock().unwrap().pop_front().unwrap();
@@ -106,7 +106,7 @@ async fn a_claim_waits_no_longer_than_its_caller() {
 
 #[tokio::test]
 async fn claims_settles_and_reads_have_their_json() {
-    let port = Port::agreeable();
+    let port = Port::succeeding();
     let (status, body) = port
         .post(
             "/v1/namespaces/n/tasks:claim",
@@ -195,8 +195,8 @@ async fn claims_settles_and_reads_have_their_json() {
 }
 
 #[tokio::test]
-async fn a_list_goes_on_from_its_page_token_and_refuses_another_lists() {
-    let port = Port::agreeable();
+async fn a_page_token_continues_only_its_own_list() {
+    let port = Port::succeeding();
     let (_, page) = port
         .http(
             Method::GET,
@@ -245,7 +245,7 @@ async fn a_list_goes_on_from_its_page_token_and_refuses_another_lists() {
 }
 
 #[tokio::test]
-async fn a_batch_tells_each_items_fate() {
+async fn a_batch_has_a_result_per_item() {
     let port = Port::new(|_| {
         let id = TaskId::parse("b").unwrap();
         let created = Created {
@@ -292,8 +292,8 @@ async fn a_batch_tells_each_items_fate() {
 }
 
 #[tokio::test]
-async fn a_failure_counts_however_long_its_error_text_is() {
-    let port = Port::agreeable();
+async fn a_long_failure_message_is_truncated() {
+    let port = Port::succeeding();
     let trace = format!("Error: refused\n{}main.py", "at line 7\n".repeat(1_000));
     let fail = json!({"lease_token": "5", "error": trace});
     let (status, _) = port.post("/v1/namespaces/n/tasks/a:fail", fail).await;
@@ -309,8 +309,8 @@ async fn a_failure_counts_however_long_its_error_text_is() {
 }
 
 #[tokio::test]
-async fn people_act_on_one_task_or_on_many() {
-    let port = Port::agreeable();
+async fn retry_cancel_and_delete_take_one_task_or_many() {
+    let port = Port::succeeding();
     let available = json!({"state": "AVAILABLE", "revision": "13"});
     let of = |ids: &[&str], action: Action| {
         let ids = ids.iter().map(|id| TaskId::parse(id).unwrap()).collect();
@@ -381,9 +381,9 @@ async fn people_act_on_one_task_or_on_many() {
 }
 
 #[tokio::test]
-async fn head_answers_like_get_without_a_body_and_a_refused_method_names_the_others() {
-    let port = Port::agreeable();
-    let ask = async |method: Method, path: &str| {
+async fn head_matches_get_and_405_lists_the_allowed_methods() {
+    let port = Port::succeeding();
+    let send = async |method: Method, path: &str| {
         let request = http::Request::builder().method(method).uri(path);
         let request = request.body(Body::empty()).unwrap();
         let (head, body) = port.router().oneshot(request).await.unwrap().into_parts();
@@ -394,8 +394,8 @@ async fn head_answers_like_get_without_a_body_and_a_refused_method_names_the_oth
         "/v1/openapi.json",
         "/v1/nothing",
     ] {
-        let (get, body) = ask(Method::GET, path).await;
-        let (head, nothing) = ask(Method::HEAD, path).await;
+        let (get, body) = send(Method::GET, path).await;
+        let (head, nothing) = send(Method::HEAD, path).await;
         assert_eq!(head.status, get.status, "{path}");
         assert_eq!(head.headers["content-length"], body.len().to_string());
         assert_eq!(head.headers["content-type"], get.headers["content-type"]);
@@ -406,7 +406,7 @@ async fn head_answers_like_get_without_a_body_and_a_refused_method_names_the_oth
         (Method::HEAD, "/v1/namespaces/n/tasks:claim", "POST"),
         (Method::POST, "/v1/openapi.json", "GET, HEAD"),
     ] {
-        let (head, _) = ask(method, path).await;
+        let (head, _) = send(method, path).await;
         assert_eq!(
             (head.status.as_u16(), &head.headers["allow"]),
             (405, &allow.parse().unwrap()),
@@ -415,4 +415,33 @@ async fn head_answers_like_get_without_a_body_and_a_refused_method_names_the_oth
     }
     let (_, problem) = port.http(Method::PUT, TASKS, "").await;
     assert_eq!(problem["allow"], Value::from("GET, HEAD, POST"));
+}
+
+#[tokio::test]
+async fn queues_and_members_are_listed_in_both_protocols() {
+    let port = Port::succeeding();
+    let (status, page) = port.http(Method::GET, "/v1/queues?page_size=1", "").await;
+    assert_eq!((status, &page["queues"][0]["queue"]), (200, &"q".into()));
+    let by_http = port.seen().unwrap();
+    let request = v1::ListQueuesRequest {
+        page_size: 1,
+        ..Default::default()
+    };
+    let by_grpc = port.grpc().list_queues(request).await.unwrap().into_inner();
+    assert_eq!(page["next_page_token"], by_grpc.next_page_token.as_str());
+    assert_eq!(port.seen().unwrap(), by_http);
+    let next = format!("/v1/queues?page_token={}", by_grpc.next_page_token);
+    assert_eq!(port.http(Method::GET, &next, "").await.0, 200);
+    let other = next.replace("/v1/queues", "/v1/namespaces/n/queues");
+    let (status, rejected) = port.http(Method::GET, &other, "").await;
+    assert_eq!(
+        (status, &rejected["reason"]),
+        (400, &"PAGE_TOKEN_INVALID".into())
+    );
+    let (_, response) = port.http(Method::GET, "/v1/members", "").await;
+    let member = &response["members"][0];
+    assert_eq!(
+        (&member["name"], &member["answers"]),
+        (&"m-1".into(), &false.into())
+    );
 }

@@ -11,8 +11,8 @@ use http_body_util::BodyExt;
 use prost::Message;
 use prost::encoding::{bytes as nested, double, string};
 use serde_json::json;
-use server::auth::origin_check::Sites;
-use server::handlers::dispatch::Calls;
+use server::auth::origin_check::OriginCheck;
+use server::handlers::dispatch::Dispatcher;
 use service::Door;
 use service::request::{Error, Request, Response};
 use state::command::{Command, Outcome};
@@ -23,7 +23,7 @@ use taskstore_api::v1;
 use tower::ServiceExt;
 
 use crate::fixture::INCARNATION;
-use crate::stream::Caller;
+use crate::stream::CallStream;
 
 /// A real state, and the last command as a log would have it.
 struct Store(Mutex<World>, Mutex<Vec<u8>>);
@@ -77,7 +77,7 @@ impl Door for Store {
 struct Client {
     store: Arc<Store>,
     router: axum::Router,
-    stream: Option<Caller>,
+    stream: Option<CallStream>,
 }
 
 impl Client {
@@ -85,12 +85,12 @@ impl Client {
         let world = World::at_level(FEATURE_LEVEL, Bounds::default());
         let store = Arc::new(Store(Mutex::new(world), Mutex::default()));
         let router = server::router(
-            Calls::new(store.clone(), Arc::default()),
+            Dispatcher::new(store.clone(), Arc::default()),
             INCARNATION,
-            Sites::Https,
+            OriginCheck::Https,
         );
         let stream = match has_stream {
-            true => Some(Caller::of(router.clone()).await),
+            true => Some(CallStream::open(router.clone()).await),
             false => None,
         };
         Client {
@@ -109,14 +109,14 @@ impl Client {
                 ..Default::default()
             };
             stream.calls.send(call).await.unwrap();
-            return stream.answer().await.1;
+            return stream.response().await.1;
         }
         let mut body = BytesMut::new();
         put_bytes(&request, &mut body);
         let request = http::Request::post(method).header("content-type", "application/grpc");
         let request = request.body(Body::from(body.freeze())).unwrap();
-        let answer = self.router.clone().oneshot(request).await.unwrap();
-        let body = answer.into_body().collect().await.unwrap().to_bytes();
+        let response = self.router.clone().oneshot(request).await.unwrap();
+        let body = response.into_body().collect().await.unwrap().to_bytes();
         Ok(body[HEAD_BYTES..].to_vec())
     }
 }
@@ -186,7 +186,7 @@ fn first(encoded: &[u8]) -> Vec<Vec<u8>> {
 }
 
 #[tokio::test]
-async fn carried_fields_come_back_as_they_came_whether_the_store_knows_them_or_not() {
+async fn known_and_unknown_pass_through_fields_come_back_unchanged() {
     for has_stream in [false, true] {
         let mut client = Client::new(has_stream).await;
         let (namespace, queue) = (|| "n".to_owned(), || "q".to_owned());
@@ -303,7 +303,7 @@ async fn a_part_of_a_task_that_was_never_checked_does_not_reach_the_log() {
 }
 
 #[tokio::test]
-async fn a_copy_of_a_write_may_have_another_trace_but_no_other_labels() {
+async fn a_retried_transaction_may_change_its_trace_but_not_its_labels() {
     let mut client = Client::new(true).await;
     let mut send = async |traceparent: &str, label: &str| {
         let task = v1::NewTask {
@@ -318,12 +318,12 @@ async fn a_copy_of_a_write_may_have_another_trace_but_no_other_labels() {
     };
     let done = send("00-1", "customer=7").await.unwrap();
     assert_eq!(send("00-2", "customer=7").await, Ok(done));
-    let refused = send("00-1", "customer=8").await.unwrap_err();
-    assert!(refused.contains("REQUEST_ID_REUSED"), "{refused}");
+    let rejected = send("00-1", "customer=8").await.unwrap_err();
+    assert!(rejected.contains("REQUEST_ID_REUSED"), "{rejected}");
 }
 
 #[tokio::test]
-async fn unknown_carried_fields_count_towards_the_limit_of_a_task() {
+async fn unknown_pass_through_fields_count_against_the_size_limit() {
     let mut client = Client::new(true).await;
     let mut task = new_task("b");
     string::encode(102, &"x".repeat(limits::DETAILS_BYTES_MAX), &mut task);
@@ -339,8 +339,8 @@ async fn an_empty_trace_in_json_takes_no_memory() {
         let request = http::Request::post(crate::fixture::TASKS)
             .body(Body::from(body))
             .unwrap();
-        let answer = client.router.clone().oneshot(request).await.unwrap();
-        assert!(answer.status().is_success());
+        let response = client.router.clone().oneshot(request).await.unwrap();
+        assert!(response.status().is_success());
         assert_eq!(
             client.store.0.lock().unwrap().state.tables().details.len(),
             rows

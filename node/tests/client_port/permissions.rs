@@ -18,13 +18,13 @@ use tokio::sync::watch;
 use tonic_types::StatusExt;
 use tower::ServiceExt;
 
-use crate::access::{callers, rule, rules, token};
+use crate::access::{authenticator, rule, rules, token};
 use crate::fixture::*;
 use crate::openapi::body;
-use crate::stream::Caller;
+use crate::stream::CallStream;
 
 /// The sets of rights that callers have: each right alone, one pair that some operations need, and all.
-const MAY: [&[&str]; 7] = [
+const PERMISSION_SETS: [&[&str]; 7] = [
     &["Create"],
     &["Work"],
     &["Read"],
@@ -36,7 +36,7 @@ const MAY: [&[&str]; 7] = [
 
 /// Where callers have their rights: a namespace, and queues or keys in it. Requests are about the namespace `n`, its queue
 /// `q` and its record `a`.
-const PLACES: [(&str, &[&str], &[&str]); 6] = [
+const SCOPES: [(&str, &[&str], &[&str]); 6] = [
     ("n", &[], &[]),
     ("n", &["q"], &[]),
     ("n", &["r*"], &[]),
@@ -47,7 +47,7 @@ const PLACES: [(&str, &[&str], &[&str]); 6] = [
 
 /// How much of a request a caller is allowed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Let {
+enum Granted {
     Nothing,
     /// The request goes on with its caller's name, because the state has to look at the rest.
     Part,
@@ -56,7 +56,7 @@ enum Let {
 
 /// What an operation touches.
 #[derive(Clone, Copy)]
-enum On {
+enum Resource {
     Queue,
     Record,
     /// A task or schedule, whose queue the port does not know, or a list of them.
@@ -66,90 +66,102 @@ enum On {
     Store,
 }
 
-impl On {
+impl Resource {
     /// Returns what a right in each of the places lets its caller do.
-    fn in_places(self) -> [Let; 6] {
-        const N: Let = Let::Nothing;
-        const P: Let = Let::Part;
-        const A: Let = Let::All;
+    fn in_scopes(self) -> [Granted; 6] {
+        const N: Granted = Granted::Nothing;
+        const P: Granted = Granted::Part;
+        const A: Granted = Granted::All;
         match self {
-            On::Queue => [A, A, N, N, N, N],
-            On::Record => [A, N, N, A, N, N],
-            On::SomeQueue => [A, P, P, N, N, N],
-            On::SomeRecord => [A, N, N, P, P, N],
-            On::QueuesOfAllNamespaces => [P, P, P, N, N, P],
-            On::Store => [A; 6],
+            Resource::Queue => [A, A, N, N, N, N],
+            Resource::Record => [A, N, N, A, N, N],
+            Resource::SomeQueue => [A, P, P, N, N, N],
+            Resource::SomeRecord => [A, N, N, P, P, N],
+            Resource::QueuesOfAllNamespaces => [P, P, P, N, N, P],
+            Resource::Store => [A; 6],
         }
     }
 }
 
-type Needs = &'static [(&'static str, On)];
+type Needs = &'static [(&'static str, Resource)];
 
 /// Returns the rights that an operation needs. A new operation needs an entry here.
 fn needs(operation: &str, path: &str) -> Needs {
     match operation {
-        "create" | "create_batch" => &[("Create", On::Queue)],
-        "claim" => &[("Work", On::Queue)],
-        "extend" if path.contains("{key}") => &[("Write", On::Record)],
-        "extend" | "complete" | "fail" | "release" | "settle_batch" => &[("Work", On::SomeQueue)],
-        "run" | "cancel" | "delete" | "act" | "delete_schedule" => &[("Manage", On::SomeQueue)],
-        "get" | "get_schedule" | "list_schedules" => &[("Read", On::SomeQueue)],
-        "list" | "queue_stats" | "get_queue" => &[("Read", On::Queue)],
-        "list_queues" if path.contains("{namespace}") => &[("Read", On::SomeQueue)],
-        "list_queues" => &[("Read", On::QueuesOfAllNamespaces)],
-        "list_members" => &[("Read", On::Store)],
-        "set_queue" | "pause_queue" | "resume_queue" | "delete_queue" => &[("Manage", On::Queue)],
-        "set_schedule" => &[
-            ("Manage", On::Queue),
-            ("Create", On::Queue),
-            ("Manage", On::SomeQueue),
-        ],
-        "run_schedule" => &[("Manage", On::SomeQueue), ("Create", On::SomeQueue)],
-        "get_record" | "get_records" => &[("Read", On::Record)],
-        "list_records" | "changes" => &[("Read", On::SomeRecord)],
-        "put_record" | "delete_record" | "acquire_record" | "release_record" | "write" => {
-            &[("Write", On::Record)]
+        "create" | "create_batch" => &[("Create", Resource::Queue)],
+        "claim" => &[("Work", Resource::Queue)],
+        "extend" if path.contains("{key}") => &[("Write", Resource::Record)],
+        "extend" | "complete" | "fail" | "release" | "settle_batch" => {
+            &[("Work", Resource::SomeQueue)]
         }
-        new => panic!("say here which rights {new} needs"),
+        "run" | "cancel" | "delete" | "act" | "delete_schedule" => {
+            &[("Manage", Resource::SomeQueue)]
+        }
+        "get" | "get_schedule" | "list_schedules" => &[("Read", Resource::SomeQueue)],
+        "list" | "queue_stats" | "get_queue" => &[("Read", Resource::Queue)],
+        "list_queues" if path.contains("{namespace}") => &[("Read", Resource::SomeQueue)],
+        "list_queues" => &[("Read", Resource::QueuesOfAllNamespaces)],
+        "list_members" => &[("Read", Resource::Store)],
+        "set_queue" | "pause_queue" | "resume_queue" | "delete_queue" => {
+            &[("Manage", Resource::Queue)]
+        }
+        "set_schedule" => &[
+            ("Manage", Resource::Queue),
+            ("Create", Resource::Queue),
+            ("Manage", Resource::SomeQueue),
+        ],
+        "run_schedule" => &[
+            ("Manage", Resource::SomeQueue),
+            ("Create", Resource::SomeQueue),
+        ],
+        "get_record" | "get_records" => &[("Read", Resource::Record)],
+        "list_records" | "changes" => &[("Read", Resource::SomeRecord)],
+        "put_record" | "delete_record" | "acquire_record" | "release_record" | "write" => {
+            &[("Write", Resource::Record)]
+        }
+        new => panic!("list the permissions that {new} needs"),
     }
 }
 
 /// A request, as HTTP has it.
-struct Ask {
+struct HttpCall {
     method: Method,
     path: String,
     body: String,
 }
 
 /// A port with a caller for each set of rights in each place.
-struct Ways {
+struct Protocols {
     port: Port,
-    stream: Caller,
+    stream: CallStream,
     calls: u64,
 }
 
-fn name_of(may: usize, place: usize) -> String {
-    format!("caller-{may}-{place}")
+fn name_of(may: usize, scope: usize) -> String {
+    format!("caller-{may}-{scope}")
 }
 
-impl Ways {
-    async fn new() -> Ways {
-        let all = MAY.iter().enumerate().flat_map(|(may, rights)| {
-            let places = PLACES.iter().enumerate();
-            places.map(move |(place, (namespace, queues, keys))| v1::AccessRule {
-                queues: queues.iter().map(|queue| (*queue).into()).collect(),
-                keys: keys.iter().map(|key| (*key).into()).collect(),
-                ..rule(&name_of(may, place), rights, namespace)
-            })
-        });
+impl Protocols {
+    async fn new() -> Protocols {
+        let all = PERMISSION_SETS
+            .iter()
+            .enumerate()
+            .flat_map(|(may, permissions)| {
+                let places = SCOPES.iter().enumerate();
+                places.map(move |(scope, (namespace, queues, keys))| v1::AccessRule {
+                    queues: queues.iter().map(|queue| (*queue).into()).collect(),
+                    keys: keys.iter().map(|key| (*key).into()).collect(),
+                    ..rule(&name_of(may, scope), permissions, namespace)
+                })
+            });
         let all: Vec<_> = all.collect();
         let names: Vec<_> = all.iter().map(|rule| rule.to[0].token.clone()).collect();
-        let mut port = Port::agreeable();
-        port.callers = callers(&names);
-        let (_, standing) = watch::channel(Some(rules(all)));
-        assert!(port.door.rules.set(standing).is_ok());
-        let stream = Caller::of(port.router()).await;
-        Ways {
+        let mut port = Port::succeeding();
+        port.authenticator = authenticator(&names);
+        let (_, current) = watch::channel(Some(rules(all)));
+        assert!(port.door.rules.set(current).is_ok());
+        let stream = CallStream::open(port.router()).await;
+        Protocols {
             port,
             stream,
             calls: 0,
@@ -157,37 +169,43 @@ impl Ways {
     }
 
     /// Asks in each way that an operation has, and returns what the caller was let do, or why not.
-    async fn ask(&mut self, ask: &Ask, caller: Option<&str>) -> Vec<Result<Let, String>> {
-        let mut all = vec![self.over_http(ask, caller).await];
-        let found = route::route(&ask.method, &ask.path).unwrap();
+    async fn send(
+        &mut self,
+        send: &HttpCall,
+        caller: Option<&str>,
+    ) -> Vec<Result<Granted, String>> {
+        let mut all = vec![self.over_http(send, caller).await];
+        let found = route::route(&send.method, &send.path).unwrap();
         if let Some(grpc) = found.operation.grpc {
-            let (of, named) = (found.operation.request, &found.named);
+            let (of, params) = (found.operation.request, &found.params);
             let request = match found.route.content(found.operation) {
-                Content::Query => encode::read_parameters(of, named, &[]),
-                _ => encode::read(of, found.route.body, named, ask.body.as_bytes()),
+                Content::Query => encode::read_parameters(of, params, &[]),
+                _ => encode::read(of, found.route.body, params, send.body.as_bytes()),
             };
             let request = request.unwrap();
             all.push(self.over_grpc(grpc.path, &request, caller).await);
-            all.push(self.over_a_stream(grpc.path, request, caller).await);
+            all.push(self.over_stream(grpc.path, request, caller).await);
         }
         all
     }
 
-    async fn over_http(&self, ask: &Ask, caller: Option<&str>) -> Result<Let, String> {
-        let mut request = http::Request::builder().method(&ask.method).uri(&ask.path);
+    async fn over_http(&self, send: &HttpCall, caller: Option<&str>) -> Result<Granted, String> {
+        let mut request = http::Request::builder()
+            .method(&send.method)
+            .uri(&send.path);
         if let Some(caller) = caller {
             request = request.header(AUTHORIZATION, format!("Bearer {}", token(caller)));
         }
-        let request = request.body(Body::from(ask.body.clone())).unwrap();
-        let (status, _, answer) = self.port.send(request).await;
-        let reason = answer["reason"].as_str().unwrap_or_default();
+        let request = request.body(Body::from(send.body.clone())).unwrap();
+        let (status, _, response) = self.port.send(request).await;
+        let reason = response["reason"].as_str().unwrap_or_default();
         let expected = match reason {
             "NOT_ALLOWED" => 403,
             "TOKEN_MISSING" => 401,
             _ => status.as_u16(),
         };
-        assert_eq!(status, expected, "{answer}");
-        self.told(match status.is_success() {
+        assert_eq!(status, expected, "{response}");
+        self.granted_by(match status.is_success() {
             true => Ok(()),
             false => Err(reason.to_owned()),
         })
@@ -198,7 +216,7 @@ impl Ways {
         path: &str,
         message: &[u8],
         caller: Option<&str>,
-    ) -> Result<Let, String> {
+    ) -> Result<Granted, String> {
         let mut framed = BytesMut::new();
         frames::put_bytes(message, &mut framed);
         let mut request = http::Request::post(path).header(CONTENT_TYPE, "application/grpc");
@@ -206,10 +224,10 @@ impl Ways {
             request = request.header(AUTHORIZATION, format!("Bearer {}", token(caller)));
         }
         let request = request.body(Body::from(framed.freeze())).unwrap();
-        let answer = self.port.router().oneshot(request).await.unwrap();
-        let refused = tonic::Status::from_header_map(answer.headers());
-        answer.into_body().collect().await.unwrap();
-        self.told(match refused {
+        let response = self.port.router().oneshot(request).await.unwrap();
+        let rejected = tonic::Status::from_header_map(response.headers());
+        response.into_body().collect().await.unwrap();
+        self.granted_by(match rejected {
             None => Ok(()),
             Some(status) => Err(status
                 .get_error_details()
@@ -220,12 +238,12 @@ impl Ways {
         })
     }
 
-    async fn over_a_stream(
+    async fn over_stream(
         &mut self,
         method: &str,
         request: Vec<u8>,
         caller: Option<&str>,
-    ) -> Result<Let, String> {
+    ) -> Result<Granted, String> {
         self.calls += 1;
         let call = CallRequest {
             number: self.calls,
@@ -235,39 +253,39 @@ impl Ways {
             ..CallRequest::default()
         };
         self.stream.calls.send(call).await.unwrap();
-        let (number, answer) = self.stream.answer().await;
+        let (number, response) = self.stream.response().await;
         assert_eq!(number, self.calls);
-        self.told(answer.map(drop))
+        self.granted_by(response.map(drop))
     }
 
     /// Returns what the service has got. A refused request never comes that far.
-    fn told(&self, answer: Result<(), String>) -> Result<Let, String> {
+    fn granted_by(&self, response: Result<(), String>) -> Result<Granted, String> {
         let seen = self.port.seen();
-        assert_eq!(seen.is_some(), answer.is_ok(), "{answer:?}");
-        answer.map(
+        assert_eq!(seen.is_some(), response.is_ok(), "{response:?}");
+        response.map(
             |()| match seen.is_some_and(|request| names_caller(&request)) {
-                true => Let::Part,
-                false => Let::All,
+                true => Granted::Part,
+                false => Granted::All,
             },
         )
     }
 
     /// Asks as each caller.
-    async fn check(&mut self, what: &str, ask: &Ask, needs: Needs) {
-        for (may, rights) in MAY.iter().enumerate() {
-            for (place, at) in PLACES.iter().enumerate() {
-                let lets = needs
-                    .iter()
-                    .map(|(right, on)| match rights.contains(right) {
-                        true => on.in_places()[place],
-                        false => Let::Nothing,
-                    });
-                let expected = match lets.min() {
-                    Some(Let::Nothing) | None => Err("NOT_ALLOWED".to_owned()),
-                    Some(lets) => Ok(lets),
+    async fn check(&mut self, what: &str, send: &HttpCall, needs: Needs) {
+        for (may, permissions) in PERMISSION_SETS.iter().enumerate() {
+            for (scope, at) in SCOPES.iter().enumerate() {
+                let granted = needs.iter().map(|(permission, resource)| {
+                    match permissions.contains(permission) {
+                        true => resource.in_scopes()[scope],
+                        false => Granted::Nothing,
+                    }
+                });
+                let expected = match granted.min() {
+                    Some(Granted::Nothing) | None => Err("NOT_ALLOWED".to_owned()),
+                    Some(granted) => Ok(granted),
                 };
-                for answer in self.ask(ask, Some(&name_of(may, place))).await {
-                    assert_eq!(answer, expected, "{what} with {rights:?} in {at:?}");
+                for response in self.send(send, Some(&name_of(may, scope))).await {
+                    assert_eq!(response, expected, "{what} with {permissions:?} in {at:?}");
                 }
             }
         }
@@ -283,14 +301,14 @@ fn names_caller(request: &Request) -> bool {
 }
 
 #[tokio::test]
-async fn every_operation_needs_its_rights_where_it_acts() {
-    let mut ways = Ways::new().await;
+async fn every_operation_needs_its_permissions() {
+    let mut protocols = Protocols::new().await;
     for operation in operations::all() {
         for route in &operation.routes {
             let path = route.path.replace("{namespace}", "n").replace("{id}", "a");
             let path = path.replace("{queue}", "q").replace("{queues}", "q");
             let path = path.replace("{key}", "a").replace("{name}", "s");
-            let ask = Ask {
+            let send = HttpCall {
                 method: route.method.clone(),
                 path,
                 body: match route.content(operation) {
@@ -299,13 +317,13 @@ async fn every_operation_needs_its_rights_where_it_acts() {
                 },
             };
             // The stream has no token yet, or that of the last caller.
-            let strangers = [
-                ways.over_http(&ask, None).await,
+            let anonymous = [
+                protocols.over_http(&send, None).await,
                 Err("TOKEN_MISSING".into()),
             ];
-            assert_eq!(strangers[0], strangers[1], "{}", operation.name);
+            assert_eq!(anonymous[0], anonymous[1], "{}", operation.name);
             let needs = needs(&operation.name, route.path);
-            ways.check(&operation.name, &ask, needs).await;
+            protocols.check(&operation.name, &send, needs).await;
         }
     }
 }
@@ -319,12 +337,12 @@ fn json_of(operation: &str, path: &str) -> String {
 
 /// Returns each form of a part that a write can have, with the rights that it needs.
 fn forms(of: &str, part: &str) -> Vec<(Value, Needs)> {
-    const READ: Needs = &[("Read", On::Record), ("Create", On::Queue)];
-    const READ_TASK: Needs = &[("Read", On::SomeQueue), ("Create", On::Queue)];
-    const WRITE: Needs = &[("Write", On::Record)];
-    const CREATE: Needs = &[("Create", On::Queue)];
-    const CREATE_CHILD: Needs = &[("Create", On::Queue), ("Create", On::SomeQueue)];
-    const WORK: Needs = &[("Work", On::SomeQueue)];
+    const READ: Needs = &[("Read", Resource::Record), ("Create", Resource::Queue)];
+    const READ_TASK: Needs = &[("Read", Resource::SomeQueue), ("Create", Resource::Queue)];
+    const WRITE: Needs = &[("Write", Resource::Record)];
+    const CREATE: Needs = &[("Create", Resource::Queue)];
+    const CREATE_CHILD: Needs = &[("Create", Resource::Queue), ("Create", Resource::SomeQueue)];
+    const WORK: Needs = &[("Work", Resource::SomeQueue)];
     let task = json!({"id": "a", "lease_token": "5"});
     let record = json!({"key": "a", "lease_token": "5"});
     match (of, part) {
@@ -339,22 +357,22 @@ fn forms(of: &str, part: &str) -> Vec<(Value, Needs)> {
             ),
         ],
         ("Effect", "settle") => {
-            let ways = protocol::message("Settle").fields.iter();
-            let ways = ways.flat_map(|way| {
+            let protocols = protocol::message("Settle").fields.iter();
+            let protocols = protocols.flat_map(|way| {
                 let of_task = (json!({way.name: &task}), WORK);
                 let of_record = (json!({way.name: &record}), WRITE);
                 let can_be_of_record = ["extend", "release"].contains(&way.name);
                 [Some(of_task), can_be_of_record.then_some(of_record)]
             });
-            ways.flatten().collect()
+            protocols.flatten().collect()
         }
-        new => panic!("say here which rights {new:?} needs"),
+        new => panic!("list the permissions that {new:?} needs"),
     }
 }
 
 #[tokio::test]
-async fn each_part_of_a_write_needs_its_right() {
-    let mut ways = Ways::new().await;
+async fn every_part_of_a_transaction_needs_its_permission() {
+    let mut protocols = Protocols::new().await;
     let mut tried = 0;
     for (of, list) in [("Condition", "conditions"), ("Effect", "effects")] {
         for part in protocol::message(of).fields {
@@ -364,12 +382,12 @@ async fn each_part_of_a_write_needs_its_right() {
                 let mut write =
                     json!({"effects": [{"create": {"queue": "q", "task": {"id": "x"}}}]});
                 write[list] = json!([{part.name: value}]);
-                let ask = Ask {
+                let send = HttpCall {
                     method: Method::POST,
                     path: "/v1/namespaces/n/records:write".into(),
                     body: write.to_string(),
                 };
-                ways.check(&write.to_string(), &ask, needs).await;
+                protocols.check(&write.to_string(), &send, needs).await;
                 tried += 1;
             }
         }

@@ -15,15 +15,15 @@ use crate::fixture::*;
 const SCHEDULE: &str = "/v1/namespaces/n/schedules/s";
 
 #[tokio::test]
-async fn a_schedule_says_the_same_in_both_protocols() {
-    let port = Port::agreeable();
+async fn a_schedule_is_the_same_in_both_protocols() {
+    let port = Port::succeeding();
     let body = json!({
         "queue": "q", "cron": "30 2 * * *", "time_zone": "Europe/Berlin", "task": {"json": {"a": 1}},
     });
-    let (status, answer) = port.http(Method::PUT, SCHEDULE, body.to_string()).await;
-    assert_eq!(status, 200, "{answer}");
-    assert_eq!(answer["next_ms"], 120_000);
-    assert_eq!(answer["last_id"], "s-60000");
+    let (status, response) = port.http(Method::PUT, SCHEDULE, body.to_string()).await;
+    assert_eq!(status, 200, "{response}");
+    assert_eq!(response["next_ms"], 120_000);
+    assert_eq!(response["last_id"], "s-60000");
     let by_http = port.seen().unwrap();
     let task = v1::NewTask {
         payload: r#"{"a":1}"#.into(),
@@ -51,8 +51,8 @@ async fn a_schedule_says_the_same_in_both_protocols() {
 }
 
 #[tokio::test]
-async fn a_schedule_that_cannot_tick_is_refused_with_the_field_at_fault() {
-    let port = Port::agreeable();
+async fn an_invalid_schedule_is_rejected_with_its_field() {
+    let port = Port::succeeding();
     let large = "a".repeat(SCHEDULE_PAYLOAD_BYTES_MAX - 1);
     for (field, body) in [
         ("queue", json!({"every_ms": 5_000})),
@@ -80,14 +80,14 @@ async fn a_schedule_that_cannot_tick_is_refused_with_the_field_at_fault() {
             json!({"queue": "q", "every_ms": 5_000, "task": {"json": large}}),
         ),
     ] {
-        let (_, answer) = port.http(Method::PUT, SCHEDULE, body.to_string()).await;
-        assert_eq!(answer["field"], field, "{answer}");
-        assert!(port.seen().is_none(), "{answer}");
+        let (_, response) = port.http(Method::PUT, SCHEDULE, body.to_string()).await;
+        assert_eq!(response["field"], field, "{response}");
+        assert!(port.seen().is_none(), "{response}");
     }
 }
 
 #[tokio::test]
-async fn a_schedule_that_is_not_there_is_told_from_its_neighbour() {
+async fn get_of_a_missing_schedule_does_not_return_the_next_one() {
     let port = Port::new(|request| {
         let Request::ListSchedules(list) = request else {
             panic!("{request:?}")
@@ -99,16 +99,16 @@ async fn a_schedule_that_is_not_there_is_told_from_its_neighbour() {
         }))
     });
     let path = "/v1/namespaces/n/schedules/r";
-    let (status, answer) = port.http(Method::GET, path, "").await;
+    let (status, response) = port.http(Method::GET, path, "").await;
     assert_eq!(
-        (status, &answer["reason"]),
+        (status, &response["reason"]),
         (404, &json!("SCHEDULE_NOT_FOUND"))
     );
 }
 
 #[tokio::test]
-async fn a_page_of_schedules_goes_on_where_the_last_one_ended() {
-    let port = Port::agreeable();
+async fn schedules_are_paginated() {
+    let port = Port::succeeding();
     let path = "/v1/namespaces/n/schedules?page_size=1";
     let (_, first) = port.http(Method::GET, path, "").await;
     assert_eq!(first["schedules"][0]["name"], "s");
@@ -123,6 +123,6 @@ async fn a_page_of_schedules_goes_on_where_the_last_one_ended() {
     };
     assert_eq!(list.from, "s-2");
     let other = format!("/v1/namespaces/m/schedules?page_token={token}");
-    let (_, answer) = port.http(Method::GET, &other, "").await;
-    assert_eq!(answer["reason"], "PAGE_TOKEN_INVALID");
+    let (_, response) = port.http(Method::GET, &other, "").await;
+    assert_eq!(response["reason"], "PAGE_TOKEN_INVALID");
 }

@@ -11,7 +11,7 @@ use state::record::command::{Condition, Record, Refused};
 use taskstore_api::v1;
 use tokio::sync::watch;
 
-use crate::access::{callers, rule, rules, token};
+use crate::access::{authenticator, rule, rules, token};
 use crate::fixture::*;
 
 type Reply = Result<Response, Error>;
@@ -38,7 +38,7 @@ fn queue(
                         revision: 1,
                     }));
                 }
-                other => return script(other).unwrap_or_else(|| Ok(agree(other))),
+                other => return script(other).unwrap_or_else(|| Ok(success(other))),
             }
         }
     })
@@ -99,7 +99,7 @@ async fn receipt_handle_actions_need_work_on_the_queue_in_the_url() {
         });
     }
     let mut port = queue(json!({}), |_| None);
-    port.callers = callers(&names);
+    port.authenticator = authenticator(&names);
     let (_sender, current) = watch::channel(Some(rules(all)));
     assert!(port.door.rules.set(current).is_ok());
     let entry = json!({"ReceiptHandle": "5-a", "VisibilityTimeout": 0});
@@ -207,7 +207,7 @@ async fn claimed_messages_are_delivered_when_a_later_write_fails() {
                 return Some(Err(no_leader()));
             };
             let claimed = receives.iter().map(|&attempts| {
-                let mut task = found(&format!("received-{attempts}"));
+                let mut task = task_view(&format!("received-{attempts}"));
                 task.task.attempts = attempts;
                 Claimed {
                     task,

@@ -11,8 +11,8 @@ use bytes::BytesMut;
 use futures::future::BoxFuture;
 use http_body_util::BodyExt;
 use prost::Message;
-use server::auth::origin_check::Sites;
-use server::handlers::dispatch::Calls;
+use server::auth::origin_check::OriginCheck;
+use server::handlers::dispatch::Dispatcher;
 use service::Door;
 use service::metrics::Metrics;
 use service::request::{Error, Request, Response};
@@ -28,39 +28,39 @@ use crate::fixture::*;
 
 const CREATE: &str = "/taskstore.v1.Tasks/Create";
 
-pub struct Caller {
+pub struct CallStream {
     pub calls: mpsc::Sender<CallRequest>,
-    answers: Streaming<CallAnswer>,
+    responses: Streaming<CallAnswer>,
 }
 
-impl Caller {
-    pub async fn of(router: axum::Router) -> Caller {
+impl CallStream {
+    pub async fn open(router: axum::Router) -> CallStream {
         let (calls, sent) = mpsc::channel(1);
         let sent = futures::stream::unfold(sent, |mut sent| async move {
             let call = sent.recv().await?;
             Some((call, sent))
         });
-        let answers = CallsClient::new(router).make(sent).await.unwrap();
-        Caller {
+        let responses = CallsClient::new(router).make(sent).await.unwrap();
+        CallStream {
             calls,
-            answers: answers.into_inner(),
+            responses: responses.into_inner(),
         }
     }
 
     /// Returns the answer to a call, or the reason why it was refused.
-    pub async fn answer(&mut self) -> (u64, Result<Vec<u8>, String>) {
-        let answer = self
-            .answers
+    pub async fn response(&mut self) -> (u64, Result<Vec<u8>, String>) {
+        let response = self
+            .responses
             .message()
             .await
             .unwrap()
             .expect("the stream has ended");
-        let result = match answer.error.is_empty() {
-            true => Ok(answer.answer.to_vec()),
+        let result = match response.error.is_empty() {
+            true => Ok(response.answer.to_vec()),
             false => {
-                let error = tonic_types::Status::decode(answer.error.clone()).unwrap();
+                let error = tonic_types::Status::decode(response.error.clone()).unwrap();
                 let status =
-                    tonic::Status::with_details(error.code.into(), error.message, answer.error);
+                    tonic::Status::with_details(error.code.into(), error.message, response.error);
                 Err(status
                     .get_error_details()
                     .error_info()
@@ -69,7 +69,7 @@ impl Caller {
                     .clone())
             }
         };
-        (answer.number, result)
+        (response.number, result)
     }
 }
 
@@ -95,9 +95,9 @@ fn create_in(number: u64, namespace: &str) -> CallRequest {
 }
 
 #[tokio::test]
-async fn each_call_of_a_stream_is_answered_for_itself() {
-    let port = Port::agreeable();
-    let mut caller = Caller::of(port.router()).await;
+async fn each_call_on_a_stream_has_its_own_result() {
+    let port = Port::succeeding();
+    let mut caller = CallStream::open(port.router()).await;
     let of_method = |number, method: &str| CallRequest {
         method: method.into(),
         ..create(number)
@@ -124,12 +124,12 @@ async fn each_call_of_a_stream_is_answered_for_itself() {
     for (call, expected) in calls {
         let number = call.number;
         caller.calls.send(call).await.unwrap();
-        let (answered, result) = caller.answer().await;
-        assert_eq!(answered, number);
+        let (got, result) = caller.response().await;
+        assert_eq!(got, number);
         match (result, expected) {
-            (Ok(answer), Ok(part)) => {
-                let answer = String::from_utf8_lossy(&answer).into_owned();
-                assert!(answer.contains(part), "{number}: {answer:?}");
+            (Ok(response), Ok(part)) => {
+                let response = String::from_utf8_lossy(&response).into_owned();
+                assert!(response.contains(part), "{number}: {response:?}");
             }
             (result, expected) => {
                 assert_eq!(result.unwrap_err(), expected.unwrap_err(), "{number}")
@@ -139,23 +139,23 @@ async fn each_call_of_a_stream_is_answered_for_itself() {
     assert!(port.metrics.text().contains(r#"operation="create""#));
     drop(caller.calls);
     assert!(
-        caller.answers.message().await.unwrap().is_none(),
+        caller.responses.message().await.unwrap().is_none(),
         "it ends with OK"
     );
 }
 
 #[tokio::test]
-async fn a_stream_that_makes_no_sense_ends_with_the_reason() {
-    let port = Port::agreeable();
+async fn a_malformed_stream_ends_with_an_error() {
+    let port = Port::succeeding();
     let too_long = CallRequest {
         request: vec![0; REQUEST_BYTES_MAX * 2].into(),
         ..create(1)
     };
-    let mut caller = Caller::of(port.router()).await;
+    let mut caller = CallStream::open(port.router()).await;
     caller.calls.send(too_long).await.unwrap();
-    let refused = caller.answers.message().await.unwrap_err();
-    assert_eq!(refused.code(), Code::InvalidArgument);
-    assert!(refused.message().contains("at most"), "{refused}");
+    let rejected = caller.responses.message().await.unwrap_err();
+    assert_eq!(rejected.code(), Code::InvalidArgument);
+    assert!(rejected.message().contains("at most"), "{rejected}");
 }
 
 /// A service that lets one request through for each permit.
@@ -165,76 +165,79 @@ impl Door for Gate {
     fn call(&self, request: Request, _: Instant) -> BoxFuture<'_, Result<Response, Error>> {
         Box::pin(async move {
             self.0.acquire().await.unwrap().forget();
-            Ok(agree(&request))
+            Ok(success(&request))
         })
     }
 }
 
 fn gate() -> (Arc<Gate>, axum::Router) {
     let gate = Arc::new(Gate(Semaphore::new(0)));
-    let calls = Calls::new(gate.clone(), Arc::new(Metrics::default()));
-    (gate, server::router(calls, INCARNATION, Sites::Https))
+    let dispatcher = Dispatcher::new(gate.clone(), Arc::new(Metrics::default()));
+    (
+        gate,
+        server::router(dispatcher, INCARNATION, OriginCheck::Https),
+    )
 }
 
 #[tokio::test]
-async fn a_call_too_many_is_refused_until_another_is_answered_or_given_up() {
+async fn calls_over_the_limit_are_rejected_until_a_slot_is_free() {
     let (gate, router) = gate();
-    let mut caller = Caller::of(router).await;
+    let mut caller = CallStream::open(router).await;
     let most = CALLS_MAX as u64;
     for number in 0..=most {
         caller.calls.send(create(number)).await.unwrap();
     }
-    assert_eq!(caller.answer().await, (most, Err("QUOTA".into())));
-    let give_up = CallRequest {
+    assert_eq!(caller.response().await, (most, Err("QUOTA".into())));
+    let cancel = CallRequest {
         number: 7,
         ..Default::default()
     };
-    for call in [give_up, create(most + 1)] {
+    for call in [cancel, create(most + 1)] {
         caller.calls.send(call).await.unwrap();
     }
     gate.0.add_permits(CALLS_MAX);
-    let mut answered = Vec::new();
+    let mut got = Vec::new();
     for _ in 0..CALLS_MAX {
-        let (number, result) = caller.answer().await;
+        let (number, result) = caller.response().await;
         result.unwrap();
-        answered.push(number);
+        got.push(number);
     }
-    answered.sort_unstable();
+    got.sort_unstable();
     let expected = (0..most).filter(|number| *number != 7).chain([most + 1]);
-    assert_eq!(answered, expected.collect::<Vec<_>>());
+    assert_eq!(got, expected.collect::<Vec<_>>());
 }
 
 #[tokio::test]
-async fn no_more_calls_are_read_from_a_caller_that_reads_no_answers() {
+async fn a_client_that_does_not_read_gets_backpressure() {
     const CALLS: u64 = 10_000;
-    let port = Port::agreeable();
-    let mut caller = Caller::of(port.router()).await;
+    let port = Port::succeeding();
+    let mut caller = CallStream::open(port.router()).await;
     let calls = caller.calls.clone();
     let sending = tokio::spawn(async move {
         for number in 0..CALLS {
             calls.send(create(number)).await.unwrap();
         }
     });
-    let begun = || port.door.seen.lock().unwrap().len();
+    let started = || port.door.seen.lock().unwrap().len();
     let mut before = 0;
-    while begun() == 0 || begun() > before {
-        before = begun();
+    while started() == 0 || started() > before {
+        before = started();
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     assert!(before <= 3 * CALLS_MAX, "{before} calls were begun");
     for _ in 0..CALLS {
         // A call beyond those that one connection may have is refused.
-        if let (_, Err(refused)) = caller.answer().await {
-            assert_eq!(refused, "QUOTA");
+        if let (_, Err(rejected)) = caller.response().await {
+            assert_eq!(rejected, "QUOTA");
         }
     }
     sending.await.unwrap();
 }
 
 /// A service that yields to other work a hundred times before it answers.
-struct Polite;
+struct Yielding;
 
-impl Door for Polite {
+impl Door for Yielding {
     fn call(&self, request: Request, _: Instant) -> BoxFuture<'_, Result<Response, Error>> {
         Box::pin(async move {
             let mut times = 100;
@@ -247,21 +250,21 @@ impl Door for Polite {
                 }
             })
             .await;
-            Ok(agree(&request))
+            Ok(success(&request))
         })
     }
 }
 
 #[tokio::test]
-async fn calls_that_come_right_behind_one_that_is_given_up_are_made() {
-    let calls = Calls::new(Arc::new(Polite), Arc::new(Metrics::default()));
-    let router = server::router(calls, INCARNATION, Sites::Https);
-    let give_up = CallRequest {
+async fn calls_right_after_a_cancellation_are_served() {
+    let dispatcher = Dispatcher::new(Arc::new(Yielding), Arc::new(Metrics::default()));
+    let router = server::router(dispatcher, INCARNATION, OriginCheck::Https);
+    let cancel = CallRequest {
         number: 1,
         ..Default::default()
     };
     let first: Vec<CallRequest> = (1..=8).map(create).collect();
-    let pieces = [first, vec![give_up, create(9)], vec![create(10)]].map(|calls| {
+    let pieces = [first, vec![cancel, create(9)], vec![create(10)]].map(|calls| {
         let mut piece = BytesMut::new();
         calls.iter().for_each(|call| put(call, &mut piece));
         Ok::<_, Infallible>(piece.freeze())
@@ -271,13 +274,13 @@ async fn calls_that_come_right_behind_one_that_is_given_up_are_made() {
         .body(Body::from_stream(futures::stream::iter(pieces)))
         .unwrap();
     let response = router.oneshot(request).await.unwrap();
-    let answers = response.into_body().collect().await.unwrap();
+    let responses = response.into_body().collect().await.unwrap();
     let mut frames = Frames::new(1 << 10);
-    frames.push(answers.to_bytes());
-    let mut answered = Vec::new();
-    while let Some(answer) = frames.message::<CallAnswer>().unwrap() {
-        answered.push(answer.number);
+    frames.push(responses.to_bytes());
+    let mut got = Vec::new();
+    while let Some(response) = frames.message::<CallAnswer>().unwrap() {
+        got.push(response.number);
     }
-    answered.sort_unstable();
-    assert_eq!(answered, (2..=10).collect::<Vec<u64>>());
+    got.sort_unstable();
+    assert_eq!(got, (2..=10).collect::<Vec<u64>>());
 }

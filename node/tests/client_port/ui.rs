@@ -4,7 +4,6 @@
 use axum::body::Body;
 use http::{HeaderMap, Method, Request};
 use http_body_util::BodyExt;
-use taskstore_api::v1;
 use tower::ServiceExt;
 
 use crate::fixture::*;
@@ -14,16 +13,16 @@ const BROWSER: (&str, &str) = ("accept", "text/html,application/xhtml+xml,*/*;q=
 async fn get(method: Method, path: &str, header: (&str, &str)) -> (u16, HeaderMap, String) {
     let request = Request::builder().method(method).uri(path);
     let request = request.header(header.0, header.1).body(Body::empty());
-    let port = Port::agreeable();
-    let answer = port.router().oneshot(request.unwrap()).await.unwrap();
-    let (parts, body) = answer.into_parts();
+    let port = Port::succeeding();
+    let response = port.router().oneshot(request.unwrap()).await.unwrap();
+    let (parts, body) = response.into_parts();
     let body = body.collect().await.unwrap().to_bytes();
     let text = String::from_utf8(body.to_vec()).unwrap();
     (parts.status.as_u16(), parts.headers, text)
 }
 
 #[tokio::test]
-async fn only_a_browser_is_led_from_the_root_to_the_page() {
+async fn only_a_browser_is_redirected_from_the_root_to_the_ui() {
     let (status, headers, _) = get(Method::GET, "/", BROWSER).await;
     assert_eq!(
         (status, &headers["location"]),
@@ -35,7 +34,7 @@ async fn only_a_browser_is_led_from_the_root_to_the_page() {
 }
 
 #[tokio::test]
-async fn the_page_may_load_nothing_but_its_own_files() {
+async fn the_ui_may_load_only_its_own_files() {
     let (status, headers, page) = get(Method::GET, "/ui/", BROWSER).await;
     assert_eq!(status, 200);
     let policy = headers["content-security-policy"].to_str().unwrap();
@@ -57,8 +56,8 @@ async fn the_page_may_load_nothing_but_its_own_files() {
 
 /// A browser adds its user's certificate to whatever any site makes it send.
 #[tokio::test]
-async fn what_a_browser_sends_for_another_site_changes_nothing() {
-    let port = Port::agreeable();
+async fn cross_site_writes_are_rejected() {
+    let port = Port::succeeding();
     for (site, expected) in [
         ("cross-site", 403),
         ("same-site", 403),
@@ -68,25 +67,25 @@ async fn what_a_browser_sends_for_another_site_changes_nothing() {
         let request = request
             .header("content-type", "text/plain")
             .body("{}".into());
-        let (status, _, answer) = port.send(request.unwrap()).await;
-        assert_eq!(status, expected, "{site}: {answer}");
+        let (status, _, response) = port.send(request.unwrap()).await;
+        assert_eq!(status, expected, "{site}: {response}");
         assert_eq!(port.seen().is_some(), expected == 201);
     }
 }
 
 /// Over plain HTTP, browsers name the site of a request to `localhost` alone.
 #[tokio::test]
-async fn over_plain_http_other_sites_neither_change_nor_read_anything() {
-    let port = Port::agreeable();
+async fn over_plain_http_other_sites_can_neither_read_nor_write() {
+    let port = Port::succeeding();
     let send = async |method: &Method, host: &str, headers: &[(&str, &str)]| {
         let mut request = Request::builder().method(method).uri(TASKS);
         request = request.header("host", host);
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
-        let (status, _, answer) = port.send(request.body("{}".into()).unwrap()).await;
-        assert_eq!(port.seen().is_some(), status.is_success(), "{answer}");
-        (status.as_u16(), answer)
+        let (status, _, response) = port.send(request.body("{}".into()).unwrap()).await;
+        assert_eq!(port.seen().is_some(), status.is_success(), "{response}");
+        (status.as_u16(), response)
     };
     let (get, post) = (&Method::GET, &Method::POST);
     let languages = ("accept-language", "de");
@@ -126,39 +125,10 @@ async fn over_plain_http_other_sites_neither_change_nor_read_anything() {
             200,
         ),
     ] {
-        let (status, answer) = send(method, host, headers).await;
-        assert_eq!(status, expected, "{method} {host} {headers:?}: {answer}");
+        let (status, response) = send(method, host, headers).await;
+        assert_eq!(status, expected, "{method} {host} {headers:?}: {response}");
     }
-    let (_, answer) = send(get, "tasks.example.org", &[languages]).await;
-    let detail = answer["detail"].as_str().unwrap();
+    let (_, response) = send(get, "tasks.example.org", &[languages]).await;
+    let detail = response["detail"].as_str().unwrap();
     assert!(detail.contains("--host tasks.example.org"), "{detail}");
-}
-
-#[tokio::test]
-async fn queues_and_members_are_listed_in_both_protocols() {
-    let port = Port::agreeable();
-    let (status, page) = port.http(Method::GET, "/v1/queues?page_size=1", "").await;
-    assert_eq!((status, &page["queues"][0]["queue"]), (200, &"q".into()));
-    let by_http = port.seen().unwrap();
-    let request = v1::ListQueuesRequest {
-        page_size: 1,
-        ..Default::default()
-    };
-    let by_grpc = port.grpc().list_queues(request).await.unwrap().into_inner();
-    assert_eq!(page["next_page_token"], by_grpc.next_page_token.as_str());
-    assert_eq!(port.seen().unwrap(), by_http);
-    let next = format!("/v1/queues?page_token={}", by_grpc.next_page_token);
-    assert_eq!(port.http(Method::GET, &next, "").await.0, 200);
-    let other = next.replace("/v1/queues", "/v1/namespaces/n/queues");
-    let (status, refused) = port.http(Method::GET, &other, "").await;
-    assert_eq!(
-        (status, &refused["reason"]),
-        (400, &"PAGE_TOKEN_INVALID".into())
-    );
-    let (_, answer) = port.http(Method::GET, "/v1/members", "").await;
-    let member = &answer["members"][0];
-    assert_eq!(
-        (&member["name"], &member["answers"]),
-        (&"m-1".into(), &false.into())
-    );
 }

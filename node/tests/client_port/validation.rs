@@ -12,11 +12,11 @@ use tonic_types::StatusExt;
 use tower::ServiceExt;
 
 use crate::fixture::*;
-use crate::stream::Caller;
+use crate::stream::CallStream;
 
 #[tokio::test]
-async fn malformed_json_is_refused_with_its_place_and_does_not_pass_the_door() {
-    let port = Port::agreeable();
+async fn invalid_json_is_rejected_with_its_field() {
+    let port = Port::succeeding();
     let batch = format!("{TASKS}:batch");
     let claim = format!("{TASKS}:claim");
     let long = "q".repeat(64);
@@ -133,13 +133,13 @@ async fn malformed_json_is_refused_with_its_place_and_does_not_pass_the_door() {
         ),
     ];
     for (path, body, status, field) in table {
-        let shown = String::from_utf8_lossy(&body)
+        let excerpt = String::from_utf8_lossy(&body)
             .chars()
             .take(60)
             .collect::<String>();
-        let (answered, problem) = port.http(Method::POST, path, body).await;
-        assert_eq!(answered, status, "{path} {shown}: {problem}");
-        assert_eq!(problem["field"], field, "{path} {shown}: {problem}");
+        let (got, problem) = port.http(Method::POST, path, body).await;
+        assert_eq!(got, status, "{path} {excerpt}: {problem}");
+        assert_eq!(problem["field"], field, "{path} {excerpt}: {problem}");
         assert!(
             problem["bound"].is_string() && problem["detail"].is_string(),
             "{problem}"
@@ -176,8 +176,8 @@ fn base64_of(bytes: usize) -> String {
 }
 
 #[tokio::test]
-async fn what_is_too_large_is_refused_with_the_bound_and_what_just_fits_is_not() {
-    let port = Port::agreeable();
+async fn size_limits_are_exact_and_reported() {
+    let port = Port::succeeding();
     let (status, _) = port
         .post(TASKS, json!({"payload": base64_of(PAYLOAD_BYTES_MAX)}))
         .await;
@@ -243,8 +243,8 @@ async fn what_is_too_large_is_refused_with_the_bound_and_what_just_fits_is_not()
 }
 
 #[tokio::test]
-async fn malformed_grpc_is_refused_with_its_place() {
-    let port = Port::agreeable();
+async fn invalid_grpc_is_rejected_with_its_field() {
+    let port = Port::succeeding();
     let mut grpc = port.grpc();
     let field_of = |status: tonic::Status| {
         assert_eq!(status.code(), Code::InvalidArgument, "{status:?}");
@@ -270,8 +270,8 @@ async fn malformed_grpc_is_refused_with_its_place() {
         task: Some(v1::NewTask::default()),
         ..create.clone()
     };
-    let refused = grpc.create(spaced).await.unwrap_err();
-    assert_eq!(field_of(refused), "namespace");
+    let rejected = grpc.create(spaced).await.unwrap_err();
+    assert_eq!(field_of(rejected), "namespace");
     let list = |states, view| v1::ListRequest {
         namespace: "n".into(),
         queue: "q".into(),
@@ -336,8 +336,8 @@ async fn malformed_grpc_is_refused_with_its_place() {
 }
 
 #[tokio::test]
-async fn an_idempotency_key_is_refused_by_every_operation_in_both_protocols() {
-    let port = Port::agreeable();
+async fn an_unsupported_idempotency_key_is_rejected() {
+    let port = Port::succeeding();
     let paths = [
         TASKS.to_owned(),
         format!("{TASKS}:batch"),
@@ -363,8 +363,8 @@ async fn an_idempotency_key_is_refused_by_every_operation_in_both_protocols() {
             (501, &json!("FEATURE_NOT_ACTIVE")),
             "{path}"
         );
-        let (_, _, answer) = port.send(post("another-header")).await;
-        assert_ne!(answer["reason"], json!("PATH_NOT_FOUND"), "{path}");
+        let (_, _, response) = port.send(post("another-header")).await;
+        assert_ne!(response["reason"], json!("PATH_NOT_FOUND"), "{path}");
         while port.seen().is_some() {}
     }
 
@@ -375,7 +375,7 @@ async fn an_idempotency_key_is_refused_by_every_operation_in_both_protocols() {
         request
     }
     let mut grpc = port.grpc();
-    let refusals = [
+    let rejections = [
         grpc.create(keyed()).await.err(),
         grpc.create_batch(keyed()).await.err(),
         grpc.claim(keyed()).await.err(),
@@ -385,7 +385,7 @@ async fn an_idempotency_key_is_refused_by_every_operation_in_both_protocols() {
         grpc.release(keyed()).await.err(),
         grpc.settle_batch(keyed()).await.err(),
     ];
-    for (at, status) in refusals.into_iter().enumerate() {
+    for (at, status) in rejections.into_iter().enumerate() {
         let status = status.unwrap();
         assert_eq!(status.code(), Code::Unimplemented, "operation {at}");
         assert_eq!(
@@ -398,7 +398,7 @@ async fn an_idempotency_key_is_refused_by_every_operation_in_both_protocols() {
 
 #[tokio::test]
 async fn errors_do_not_echo_long_input() {
-    let port = Port::agreeable();
+    let port = Port::succeeding();
     let (long, medium) = ("x".repeat(1 << 20), "x".repeat(30_000));
     let post = |body: serde_json::Value| http::Request::post(TASKS).body(body.to_string().into());
     let get = |path: String| http::Request::get(path).body(Body::empty());
@@ -422,12 +422,12 @@ async fn errors_do_not_echo_long_input() {
 #[tokio::test]
 async fn an_unknown_queue_setting_is_rejected_in_every_protocol() {
     const METHOD: &str = "/taskstore.v1.Queues/Set";
-    let port = Port::agreeable();
+    let port = Port::succeeding();
     let body = json!({"future_setting": 1}).to_string();
     let path = "/v1/namespaces/n/queues/q";
     assert_eq!(port.http(Method::PUT, path, body).await.0, 400);
 
-    let mut stream = Caller::of(port.router()).await;
+    let mut stream = CallStream::open(port.router()).await;
     // Field 5 is `running_max`. Unlike a task, the settings have no pass-through fields from 100 on.
     for (number, is_known) in [(5, true), (99, false), (999, false)] {
         let mut settings = Vec::new();
@@ -455,7 +455,7 @@ async fn an_unknown_queue_setting_is_rejected_in_every_protocol() {
             ..Default::default()
         };
         stream.calls.send(call).await.unwrap();
-        let reason = stream.answer().await.1.err();
+        let reason = stream.response().await.1.err();
         assert_eq!(reason.as_deref(), (!is_known).then_some("INVALID_FIELD"));
         assert_eq!(port.seen().is_some(), is_known, "field {number}");
     }

@@ -8,7 +8,7 @@ use taskstore_api::v1;
 use tonic::Status;
 use uuid::Uuid;
 
-use super::{Reports, missing};
+use super::{ResponseStream, missing};
 use backup::check::{Unfit, check as check_archive};
 use backup::claims;
 use backup::credentials::{Credentials, referred};
@@ -31,7 +31,7 @@ pub fn backup(
     member: &Member,
     running: Arc<Running>,
     request: v1::BackupRequest,
-) -> Result<Reports<v1::BackupProgress>, Status> {
+) -> Result<ResponseStream<v1::BackupProgress>, Status> {
     let target = target(member, request.destination)?;
     let order = Order {
         name: BackupName::parse(&request.name).map_err(status)?,
@@ -41,11 +41,11 @@ pub fn backup(
         created_by: running.creator(),
         bytes_per_second_max: Some(request.bytes_per_second_max),
     };
-    let reports = member
+    let progress = member
         .backups
         .start(running, target, order)
         .ok_or_else(|| Status::unavailable("another backup is in progress on this member"))?;
-    Ok(Box::pin(reports.map_err(status)))
+    Ok(Box::pin(progress.map_err(status)))
 }
 
 /// Starts or stops shipping the log. The stream ends at once if there is nothing to ship any more.
@@ -53,10 +53,10 @@ pub fn ship_log(
     member: &Member,
     running: Arc<Running>,
     request: v1::ShipLogRequest,
-) -> Result<Reports<v1::LogShipped>, Status> {
+) -> Result<ResponseStream<v1::LogShipped>, Status> {
     let order = match request.destination {
-        Some(asked) => Some(shipping::Order {
-            target: target(member, Some(asked))?,
+        Some(requested) => Some(shipping::Order {
+            target: target(member, Some(requested))?,
             bytes_per_second_max: request.bytes_per_second_max,
         }),
         None => None,
@@ -117,8 +117,8 @@ pub async fn prune(
     };
     let archive = connect(member, &target(member, request.destination)?).await?;
     // The earlier of both clocks counts. So one clock that runs ahead does not make backups look too old.
-    let asked_at_ms = Some(request.now_ms).filter(|now_ms| *now_ms > 0);
-    let now_ms = asked_at_ms.map_or_else(now_ms, |asked_at_ms| asked_at_ms.min(now_ms()));
+    let caller_now_ms = Some(request.now_ms).filter(|now_ms| *now_ms > 0);
+    let now_ms = caller_now_ms.map_or_else(now_ms, |caller_now_ms| caller_now_ms.min(now_ms()));
     let pruned = delete::prune(&archive, &keep, now_ms).await;
     let pruned = pruned.map_err(status)?;
     let names = |names: Vec<BackupName>| names.iter().map(ToString::to_string).collect();
@@ -133,19 +133,19 @@ async fn connect(member: &Member, target: &Target) -> Result<Archive, Status> {
     target.archive(&member.config.member).await.map_err(status)
 }
 
-fn target(member: &Member, asked: Option<v1::BackupDestination>) -> Result<Target, Status> {
-    let asked = asked.ok_or_else(|| missing("destination"))?;
+fn target(member: &Member, requested: Option<v1::BackupDestination>) -> Result<Target, Status> {
+    let requested = requested.ok_or_else(|| missing("destination"))?;
     let given = |text: String| Some(text).filter(|text| !text.is_empty());
     let dir = member.config.backup_credentials_dir.as_deref();
-    let credentials = Credentials::referred(dir, &asked.credentials).map_err(status)?;
+    let credentials = Credentials::referred(dir, &requested.credentials).map_err(status)?;
     let destination = Destination {
-        url: asked.url,
-        endpoint: given(asked.endpoint),
-        region: given(asked.region),
-        path_style: asked.path_style,
-        account: given(asked.account),
-        ca_pem: given(asked.ca_pem),
-        encryption_keys: referred(dir, "encryption_keys", &asked.encryption_keys)
+        url: requested.url,
+        endpoint: given(requested.endpoint),
+        region: given(requested.region),
+        path_style: requested.path_style,
+        account: given(requested.account),
+        ca_pem: given(requested.ca_pem),
+        encryption_keys: referred(dir, "encryption_keys", &requested.encryption_keys)
             .map_err(status)?,
     };
     destination.parse().map_err(status)?;
@@ -155,10 +155,10 @@ fn target(member: &Member, asked: Option<v1::BackupDestination>) -> Result<Targe
     })
 }
 
-fn previous(asked: v1::BackupRef) -> Result<ManifestRef, Status> {
-    let name = BackupName::parse(&asked.name).map_err(status)?;
+fn previous(requested: v1::BackupRef) -> Result<ManifestRef, Status> {
+    let name = BackupName::parse(&requested.name).map_err(status)?;
     let is_sha256 =
-        asked.checksum.len() == 64 && asked.checksum.bytes().all(|b| b.is_ascii_hexdigit());
+        requested.checksum.len() == 64 && requested.checksum.bytes().all(|b| b.is_ascii_hexdigit());
     if !is_sha256 {
         return Err(Status::invalid_argument(
             "previous.checksum must be 64 hexadecimal digits",
@@ -166,7 +166,7 @@ fn previous(asked: v1::BackupRef) -> Result<ManifestRef, Status> {
     }
     Ok(ManifestRef {
         name,
-        checksum: asked.checksum,
+        checksum: requested.checksum,
     })
 }
 

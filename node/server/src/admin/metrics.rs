@@ -18,26 +18,26 @@ pub fn counted(admin: Router, metrics: Arc<Metrics>) -> Router {
 
 async fn count(State(metrics): State<Arc<Metrics>>, request: Request, next: Next) -> Response {
     let method = request.uri().path().rsplit('/').next();
-    let mut asked = Asked {
+    let mut guard = CountOnDrop {
         method: method.unwrap_or_default().to_owned(),
         is_unknown: false,
         metrics,
     };
     let response = next.run(request).await;
     let status = Status::from_header_map(response.headers());
-    asked.is_unknown = status.is_some_and(|status| status.code() == Code::Unimplemented);
+    guard.is_unknown = status.is_some_and(|status| status.code() == Code::Unimplemented);
     response
 }
 
 /// Counts its request when it is dropped. Requests for unknown methods are not counted, because labels are
 /// bounded.
-struct Asked {
+struct CountOnDrop {
     method: String,
     is_unknown: bool,
     metrics: Arc<Metrics>,
 }
 
-impl Drop for Asked {
+impl Drop for CountOnDrop {
     fn drop(&mut self) {
         if !self.is_unknown {
             self.metrics.administered(std::mem::take(&mut self.method));
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_there_is_no_method_for_gets_no_label() {
+    async fn unknown_methods_are_not_counted() {
         let metrics = Arc::new(Metrics::default());
         let unknown = || async { Status::unimplemented("no such method").into_http::<Body>() };
         let admin = Router::new()

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use futures::stream::BoxStream;
 use taskstore_api::v1;
 use taskstore_api::v1::admin_server::Admin;
-use taskstore_api::v1::change_membership_request::Change as Asked;
+use taskstore_api::v1::change_membership_request::Change as Requested;
 use tonic::{Request, Response, Status};
 
 use member::changes::Changes;
@@ -24,14 +24,14 @@ use raft::membership::{Change, ChangeError};
 use storage::types::MemberName;
 
 /// Shortest time between two status messages.
-const STATUS_PAUSE: Duration = Duration::from_millis(100);
+const STATUS_INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// Longest time between two status messages.
-const STATUS_EVERY: Duration = Duration::from_secs(5);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a hand-over of leadership may take before the caller is told that no member took over.
-const HAND_OVER_PATIENCE: Duration = Duration::from_secs(5);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub type Reports<T> = BoxStream<'static, Result<T, Status>>;
-type Answer<T> = Result<Response<T>, Status>;
+pub type ResponseStream<T> = BoxStream<'static, Result<T, Status>>;
+type RpcResult<T> = Result<Response<T>, Status>;
 
 /// The admin service of one member.
 pub struct AdminService {
@@ -40,14 +40,14 @@ pub struct AdminService {
 
 #[tonic::async_trait]
 impl Admin for AdminService {
-    type WatchStatusStream = Reports<v1::MemberStatus>;
-    type BackupStream = Reports<v1::BackupProgress>;
-    type ShipLogStream = Reports<v1::LogShipped>;
+    type WatchStatusStream = ResponseStream<v1::MemberStatus>;
+    type BackupStream = ResponseStream<v1::BackupProgress>;
+    type ShipLogStream = ResponseStream<v1::LogShipped>;
 
     async fn watch_status(
         &self,
         _request: Request<v1::WatchStatusRequest>,
-    ) -> Answer<Self::WatchStatusStream> {
+    ) -> RpcResult<Self::WatchStatusStream> {
         let changes = Changes::of(self.member.clone());
         let stream = futures::stream::unfold((changes, None), |(mut changes, last)| async move {
             let status = next_status(&mut changes, last.as_ref()).await;
@@ -56,24 +56,24 @@ impl Admin for AdminService {
         Ok(Response::new(Box::pin(stream)))
     }
 
-    async fn format(&self, request: Request<v1::FormatRequest>) -> Answer<v1::FormatResponse> {
-        let asked = request
+    async fn format(&self, request: Request<v1::FormatRequest>) -> RpcResult<v1::FormatResponse> {
+        let identity = request
             .into_inner()
             .identity
             .ok_or_else(|| missing("identity"))?;
         self.member
-            .format(&asked)
+            .format(&identity)
             .await
             .map_err(Status::failed_precondition)?;
         Ok(Response::new(v1::FormatResponse {
-            identity: Some(asked),
+            identity: Some(identity),
         }))
     }
 
     async fn initialize(
         &self,
         request: Request<v1::InitializeRequest>,
-    ) -> Answer<v1::InitializeResponse> {
+    ) -> RpcResult<v1::InitializeResponse> {
         let voters = request.into_inner().voters.into_iter();
         let voters: BTreeMap<_, _> = voters.map(|member| (member.id, member.name)).collect();
         if voters.is_empty() {
@@ -91,15 +91,15 @@ impl Admin for AdminService {
     async fn change_membership(
         &self,
         request: Request<v1::ChangeMembershipRequest>,
-    ) -> Answer<v1::ChangeMembershipResponse> {
+    ) -> RpcResult<v1::ChangeMembershipResponse> {
         let request = request.into_inner();
         let change = match request.change.ok_or_else(|| missing("change"))? {
-            Asked::AddLearners(add) => {
+            Requested::AddLearners(add) => {
                 let named = |member: v1::Member| (member.id, MemberName(member.name));
                 Change::AddLearners(add.members.into_iter().map(named).collect())
             }
-            Asked::SetVoters(set) => Change::SetVoters(set.voters.into_iter().collect()),
-            Asked::RemoveLearners(gone) => {
+            Requested::SetVoters(set) => Change::SetVoters(set.voters.into_iter().collect()),
+            Requested::RemoveLearners(gone) => {
                 Change::RemoveLearners(gone.members.into_iter().collect())
             }
         };
@@ -124,7 +124,7 @@ impl Admin for AdminService {
     async fn reserve_members(
         &self,
         request: Request<v1::ReserveMembersRequest>,
-    ) -> Answer<v1::ReserveMembersResponse> {
+    ) -> RpcResult<v1::ReserveMembersResponse> {
         let request = request.into_inner();
         if request.operation_id.is_empty() || request.operation_id.len() > 64 {
             return Err(Status::invalid_argument(
@@ -138,14 +138,14 @@ impl Admin for AdminService {
         let member_ids = running
             .reserve_members(request.operation_id, request.count)
             .await
-            .map_err(|error| order_status(error.into()))?;
+            .map_err(|error| request_status(error.into()))?;
         Ok(Response::new(v1::ReserveMembersResponse { member_ids }))
     }
 
     async fn transfer_leader(
         &self,
         request: Request<v1::TransferLeaderRequest>,
-    ) -> Answer<v1::TransferLeaderResponse> {
+    ) -> RpcResult<v1::TransferLeaderResponse> {
         let request = request.into_inner();
         let running = self.running()?;
         let consensus = &running.consensus;
@@ -158,21 +158,21 @@ impl Admin for AdminService {
         }
         let to = Some(request.to).filter(|to| *to != 0);
         running
-            .hand_over(to, HAND_OVER_PATIENCE)
+            .hand_over(to, TRANSFER_TIMEOUT)
             .await
-            .map_err(order_status)?;
-        let deadline = Instant::now() + HAND_OVER_PATIENCE;
+            .map_err(request_status)?;
+        let deadline = Instant::now() + TRANSFER_TIMEOUT;
         let mut watch = consensus.watch_metrics();
         loop {
             let metrics = watch.current();
             if let Some(leader_id) = metrics.current_leader
                 && leader_id != metrics.id
             {
-                let answer = v1::TransferLeaderResponse {
+                let response = v1::TransferLeaderResponse {
                     leader_id,
                     term: metrics.current_term,
                 };
-                return Ok(Response::new(answer));
+                return Ok(Response::new(response));
             }
             let changed = tokio::time::timeout_at(deadline.into(), watch.changed()).await;
             if !matches!(changed, Ok(true)) {
@@ -184,7 +184,7 @@ impl Admin for AdminService {
     async fn set_fenced(
         &self,
         request: Request<v1::SetFencedRequest>,
-    ) -> Answer<v1::SetFencedResponse> {
+    ) -> RpcResult<v1::SetFencedResponse> {
         self.member
             .fence(request.into_inner().fenced)
             .await
@@ -195,19 +195,19 @@ impl Admin for AdminService {
     async fn raise_feature_level(
         &self,
         request: Request<v1::RaiseFeatureLevelRequest>,
-    ) -> Answer<v1::RaiseFeatureLevelResponse> {
+    ) -> RpcResult<v1::RaiseFeatureLevelResponse> {
         let level = request.into_inner().level;
         self.running()?
             .raise_feature_level(level)
             .await
-            .map_err(order_status)?;
+            .map_err(request_status)?;
         Ok(Response::new(v1::RaiseFeatureLevelResponse {}))
     }
 
     async fn snapshot(
         &self,
         _request: Request<v1::SnapshotRequest>,
-    ) -> Answer<v1::SnapshotResponse> {
+    ) -> RpcResult<v1::SnapshotResponse> {
         let running = self.running()?;
         let snapshot = running
             .snapshots
@@ -221,7 +221,7 @@ impl Admin for AdminService {
         }))
     }
 
-    async fn backup(&self, request: Request<v1::BackupRequest>) -> Answer<Self::BackupStream> {
+    async fn backup(&self, request: Request<v1::BackupRequest>) -> RpcResult<Self::BackupStream> {
         let running = self.running()?;
         let stream = backup::backup(&self.member, running, request.into_inner())?;
         Ok(Response::new(stream))
@@ -230,12 +230,15 @@ impl Admin for AdminService {
     async fn check_destination(
         &self,
         request: Request<v1::CheckDestinationRequest>,
-    ) -> Answer<v1::CheckDestinationResponse> {
-        let answer = backup::check(&self.member, request.into_inner()).await?;
-        Ok(Response::new(answer))
+    ) -> RpcResult<v1::CheckDestinationResponse> {
+        let response = backup::check(&self.member, request.into_inner()).await?;
+        Ok(Response::new(response))
     }
 
-    async fn ship_log(&self, request: Request<v1::ShipLogRequest>) -> Answer<Self::ShipLogStream> {
+    async fn ship_log(
+        &self,
+        request: Request<v1::ShipLogRequest>,
+    ) -> RpcResult<Self::ShipLogStream> {
         let running = self.running()?;
         let stream = backup::ship_log(&self.member, running, request.into_inner())?;
         Ok(Response::new(stream))
@@ -244,19 +247,22 @@ impl Admin for AdminService {
     async fn prune_backups(
         &self,
         request: Request<v1::PruneBackupsRequest>,
-    ) -> Answer<v1::PruneBackupsResponse> {
-        let answer = backup::prune(&self.member, request.into_inner()).await?;
-        Ok(Response::new(answer))
+    ) -> RpcResult<v1::PruneBackupsResponse> {
+        let response = backup::prune(&self.member, request.into_inner()).await?;
+        Ok(Response::new(response))
     }
 
     async fn set_access(
         &self,
         request: Request<v1::SetAccessRequest>,
-    ) -> Answer<v1::SetAccessResponse> {
+    ) -> RpcResult<v1::SetAccessResponse> {
         let access = request.into_inner().access;
         let access = access.as_ref().map(state::access::read::access).transpose();
         let access = access.map_err(|malformed| Status::invalid_argument(malformed.0))?;
-        self.member.set_access(access).await.map_err(order_status)?;
+        self.member
+            .set_access(access)
+            .await
+            .map_err(request_status)?;
         Ok(Response::new(v1::SetAccessResponse {}))
     }
 }
@@ -272,17 +278,17 @@ impl AdminService {
 
 /// Returns the next status to send: waits until it differs from `last`, or until a sign of life is due.
 async fn next_status(changes: &mut Changes, last: Option<&v1::MemberStatus>) -> v1::MemberStatus {
-    let sign_of_life = Instant::now() + STATUS_EVERY;
+    let heartbeat = Instant::now() + HEARTBEAT_INTERVAL;
     loop {
         let status = changes.status();
         let Some(last) = last else { return status };
-        if flips(last) != flips(&status) || Instant::now() >= sign_of_life {
+        if significant(last) != significant(&status) || Instant::now() >= heartbeat {
             return status;
         }
-        tokio::time::sleep(STATUS_PAUSE).await;
+        tokio::time::sleep(STATUS_INTERVAL_MIN).await;
         tokio::select! {
             () = changes.changed() => {}
-            () = tokio::time::sleep_until(sign_of_life.into()) => {}
+            () = tokio::time::sleep_until(heartbeat.into()) => {}
         }
     }
 }
@@ -290,7 +296,7 @@ async fn next_status(changes: &mut Changes, last: Option<&v1::MemberStatus>) -> 
 /// Returns a status without the parts whose change is not worth a message, such as log positions, which move
 /// all the time. The end of the log stays in while no leader is known: only an election moves it then, and it
 /// tells how much a recovery would save.
-fn flips(status: &v1::MemberStatus) -> v1::MemberStatus {
+fn significant(status: &v1::MemberStatus) -> v1::MemberStatus {
     let mut status = status.clone();
     if let Some(raft) = &mut status.raft {
         if raft.leader_id != 0 {
@@ -315,7 +321,7 @@ fn membership_status(error: ChangeError) -> Status {
     }
 }
 
-fn order_status(error: OrderError) -> Status {
+fn request_status(error: OrderError) -> Status {
     let text = error.to_string();
     match error {
         OrderError::Refused(_) => Status::failed_precondition(text),
@@ -332,7 +338,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_of_the_log_is_worth_a_message_only_while_no_leader_is_known() {
+    fn the_end_of_the_log_is_significant_only_without_a_leader() {
         let status = |leader_id, last_log_index, last_log_term| {
             let raft = v1::RaftStatus {
                 leader_id,
@@ -341,7 +347,7 @@ mod tests {
                 committed_index: last_log_index,
                 ..v1::RaftStatus::default()
             };
-            flips(&v1::MemberStatus {
+            significant(&v1::MemberStatus {
                 raft: Some(raft),
                 ..v1::MemberStatus::default()
             })

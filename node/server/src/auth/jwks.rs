@@ -25,25 +25,29 @@ pub struct Key {
     #[serde(default)]
     kid: String,
     #[serde(flatten)]
-    numbers: Numbers,
+    params: KeyParams,
 }
 
 #[derive(Deserialize)]
 #[serde(tag = "kty")]
-enum Numbers {
+enum KeyParams {
     #[serde(rename = "RSA")]
-    Rsa { n: Number, e: Number },
+    Rsa { n: Base64Url, e: Base64Url },
     #[serde(rename = "EC")]
-    Curve { crv: String, x: Number, y: Number },
+    Ec {
+        crv: String,
+        x: Base64Url,
+        y: Base64Url,
+    },
 }
 
-struct Number(Vec<u8>);
+struct Base64Url(Vec<u8>);
 
-impl<'de> Deserialize<'de> for Number {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Number, D::Error> {
+impl<'de> Deserialize<'de> for Base64Url {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Base64Url, D::Error> {
         let text = String::deserialize(from)?;
         let bytes = URL_SAFE_NO_PAD.decode(text).map_err(de::Error::custom)?;
-        Ok(Number(bytes))
+        Ok(Base64Url(bytes))
     }
 }
 
@@ -57,21 +61,21 @@ pub fn read(set: &str) -> Vec<Key> {
 
 impl Key {
     /// Whether this key has this id and fits this algorithm.
-    pub fn is_for(&self, algorithm: Algorithm, id: &str) -> bool {
-        let is_of_kind = match &self.numbers {
-            Numbers::Rsa { .. } => algorithm == Algorithm::Rs256,
-            Numbers::Curve { crv, .. } => algorithm == Algorithm::Es256 && crv == "P-256",
+    pub fn matches(&self, algorithm: Algorithm, id: &str) -> bool {
+        let fits_algorithm = match &self.params {
+            KeyParams::Rsa { .. } => algorithm == Algorithm::Rs256,
+            KeyParams::Ec { crv, .. } => algorithm == Algorithm::Es256 && crv == "P-256",
         };
-        is_of_kind && self.kid == id
+        fits_algorithm && self.kid == id
     }
 
-    pub fn has_signed(&self, message: &[u8], signature: &[u8]) -> bool {
-        let verified = match &self.numbers {
-            Numbers::Rsa { n, e } => {
+    pub fn verify(&self, message: &[u8], signature: &[u8]) -> bool {
+        let verified = match &self.params {
+            KeyParams::Rsa { n, e } => {
                 let key = RsaPublicKeyComponents { n: &n.0, e: &e.0 };
                 key.verify(&RSA_PKCS1_2048_8192_SHA256, message, signature)
             }
-            Numbers::Curve { x, y, .. } => {
+            KeyParams::Ec { x, y, .. } => {
                 let point = [&[4][..], &x.0, &y.0].concat();
                 let key = UnparsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, point);
                 key.verify(message, signature)

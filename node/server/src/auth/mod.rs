@@ -21,7 +21,7 @@ use http::header::AUTHORIZATION;
 use http::request::Parts;
 use tokio::sync::watch;
 
-use crate::error::{Case, Problem};
+use crate::error::{ApiResult, Problem, Reason};
 use limits::{TOKEN_CHARS_MIN, TOKENS_KNOWN_MAX};
 use service::clock::now_ms;
 use state::access::Caller;
@@ -29,7 +29,7 @@ use state::access::row::AccessRow;
 
 /// The proofs of identity that come with a request.
 #[derive(Clone, Default)]
-pub struct Shown {
+pub struct Credentials {
     pub token: Option<Token>,
     /// The common name in the certificate of the connection.
     pub certificate: Option<String>,
@@ -52,31 +52,32 @@ impl Token {
     }
 
     /// Returns the token in a header. Schemes other than `Bearer` are ignored.
-    pub fn of(headers: &HeaderMap) -> Option<Token> {
-        let (way, token) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
-        way.eq_ignore_ascii_case("Bearer")
+    pub fn bearer(headers: &HeaderMap) -> Option<Token> {
+        let (scheme, token) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+        scheme
+            .eq_ignore_ascii_case("Bearer")
             .then(|| Token::new(token))
     }
 }
 
 /// A caller, and the Unix time in milliseconds at which its token ends.
 #[derive(Clone)]
-struct Known {
+struct CachedToken {
     caller: Caller,
-    ends_ms: u64,
+    expires_ms: u64,
 }
 
 /// The tokens of ServiceAccounts that were verified, by their hashes.
 #[derive(Default)]
-struct Verified {
+struct TokenCache {
     /// The rules against which the tokens were verified. Other rules may have other keys.
     rules: Option<Arc<AccessRow>>,
-    tokens: HashMap<[u8; 32], Known>,
+    tokens: HashMap<[u8; 32], CachedToken>,
 }
 
-impl Verified {
+impl TokenCache {
     /// Returns the tokens that were verified against these rules.
-    fn against(&mut self, rules: &Arc<AccessRow>) -> &mut HashMap<[u8; 32], Known> {
+    fn for_rules(&mut self, rules: &Arc<AccessRow>) -> &mut HashMap<[u8; 32], CachedToken> {
         if !self
             .rules
             .as_ref()
@@ -89,32 +90,32 @@ impl Verified {
     }
 }
 
-pub struct Callers {
+pub struct Authenticator {
     /// The folder with a file for each token of the Secret.
     tokens_dir: Option<PathBuf>,
     /// The tokens of the folder with their names.
-    of_secret: RwLock<Vec<(Token, String)>>,
-    verified: Mutex<Verified>,
+    static_tokens: RwLock<Vec<(Token, String)>>,
+    cache: Mutex<TokenCache>,
     /// The id of the last key that no issuer has shown.
     unknown_key: watch::Sender<String>,
 }
 
-impl Default for Callers {
-    fn default() -> Callers {
-        Callers::new(None, watch::Sender::default())
+impl Default for Authenticator {
+    fn default() -> Authenticator {
+        Authenticator::new(None, watch::Sender::default())
     }
 }
 
-impl Callers {
-    pub fn new(tokens_dir: Option<&Path>, unknown_key: watch::Sender<String>) -> Callers {
-        let callers = Callers {
+impl Authenticator {
+    pub fn new(tokens_dir: Option<&Path>, unknown_key: watch::Sender<String>) -> Authenticator {
+        let authenticator = Authenticator {
             tokens_dir: tokens_dir.map(Path::to_path_buf),
-            of_secret: RwLock::default(),
-            verified: Mutex::default(),
+            static_tokens: RwLock::default(),
+            cache: Mutex::default(),
             unknown_key,
         };
-        callers.reload();
-        callers
+        authenticator.reload();
+        authenticator
     }
 
     /// Reads the tokens of the Secret again. Without the Secret there are none.
@@ -142,32 +143,34 @@ impl Callers {
         });
         let tokens = tokens.collect();
         *self
-            .of_secret
+            .static_tokens
             .write()
             .unwrap_or_else(PoisonError::into_inner) = tokens;
     }
 
     /// Returns who calls a store with these rules.
-    pub fn identify(&self, rules: &Arc<AccessRow>, shown: &Shown) -> Result<Caller, Problem> {
-        match (&shown.token, &shown.certificate) {
-            (Some(token), _) => self.of_token(rules, token),
+    pub fn identify(&self, rules: &Arc<AccessRow>, credentials: &Credentials) -> ApiResult<Caller> {
+        match (&credentials.token, &credentials.certificate) {
+            (Some(token), _) => self.identify_token(rules, token),
             (None, Some(name)) => Ok(Caller::Certificate(name.clone())),
             (None, None) => Err(Problem::new(
-                Case::TokenMissing,
+                Reason::TokenMissing,
                 "authentication required: send a token in the header `Authorization: Bearer TOKEN`",
             )),
         }
     }
 
     /// Returns the token with which a request is signed, as Amazon's services want it.
-    pub fn signer(
+    pub fn verify_signature(
         &self,
         signature: &sigv4::Signature,
         head: &Parts,
         body: &[u8],
-    ) -> Result<Token, Problem> {
-        let of_secret = self.of_secret();
-        let named = of_secret.iter().find(|(_, name)| name == signature.name);
+    ) -> ApiResult<Token> {
+        let static_tokens = self.static_tokens();
+        let named = static_tokens
+            .iter()
+            .find(|(_, name)| name == signature.name);
         let token = named.map(|(token, _)| token.clone());
         signature.check(
             token.as_ref().map(|token| &*token.text),
@@ -175,52 +178,55 @@ impl Callers {
             body,
             now_ms(),
         )?;
-        token.ok_or_else(sigv4::refused)
+        token.ok_or_else(sigv4::rejected)
     }
 
-    fn of_token(&self, rules: &Arc<AccessRow>, token: &Token) -> Result<Caller, Problem> {
-        let of_secret = self.of_secret();
+    fn identify_token(&self, rules: &Arc<AccessRow>, token: &Token) -> ApiResult<Caller> {
+        let static_tokens = self.static_tokens();
         // Hashes of BLAKE3 are compared in constant time.
-        if let Some((_, name)) = of_secret.iter().find(|(known, _)| known.hash == token.hash) {
+        if let Some((_, name)) = static_tokens
+            .iter()
+            .find(|(known, _)| known.hash == token.hash)
+        {
             return Ok(Caller::Token(name.clone()));
         }
-        drop(of_secret);
+        drop(static_tokens);
         let now_ms = now_ms();
         let found = self
-            .verified()
-            .against(rules)
+            .cache()
+            .for_rules(rules)
             .get(token.hash.as_bytes())
             .cloned();
         if let Some(known) = found {
-            service_account::check_end(known.ends_ms, now_ms)?;
+            service_account::check_expiry(known.expires_ms, now_ms)?;
             return Ok(known.caller);
         }
         let read = service_account::verify(&token.text, rules, now_ms);
-        let (caller, ends_ms) = read.map_err(|refused| {
-            if let service_account::Refused::UnknownKey(id) = &refused {
+        let (caller, expires_ms) = read.map_err(|error| {
+            if let service_account::TokenError::UnknownKey(id) = &error {
                 self.unknown_key.send_replace(id.clone());
             }
-            Problem::from(refused)
+            Problem::from(error)
         })?;
-        let mut verified = self.verified();
-        let verified = verified.against(rules);
-        if verified.len() >= TOKENS_KNOWN_MAX {
-            verified.retain(|_, known| known.ends_ms > now_ms);
+        let mut cache = self.cache();
+        let cache = cache.for_rules(rules);
+        if cache.len() >= TOKENS_KNOWN_MAX {
+            cache.retain(|_, known| known.expires_ms > now_ms);
         }
-        if verified.len() < TOKENS_KNOWN_MAX {
+        if cache.len() < TOKENS_KNOWN_MAX {
             let caller = caller.clone();
-            verified.insert(*token.hash.as_bytes(), Known { caller, ends_ms });
+            cache.insert(*token.hash.as_bytes(), CachedToken { caller, expires_ms });
         }
         Ok(caller)
     }
 
-    fn of_secret(&self) -> RwLockReadGuard<'_, Vec<(Token, String)>> {
-        self.of_secret
+    fn static_tokens(&self) -> RwLockReadGuard<'_, Vec<(Token, String)>> {
+        self.static_tokens
             .read()
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn verified(&self) -> MutexGuard<'_, Verified> {
-        self.verified.lock().unwrap_or_else(PoisonError::into_inner)
+    fn cache(&self) -> MutexGuard<'_, TokenCache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

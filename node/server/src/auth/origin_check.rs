@@ -12,10 +12,10 @@ use http::HeaderValue;
 use http::header::{ACCEPT_LANGUAGE, HOST, ORIGIN};
 use http::uri::Authority;
 
-use crate::error::{Case, Problem};
+use crate::error::{ApiResult, Problem, Reason};
 
 /// Top-level names that the public internet does not have.
-const PRIVATE: [&str; 9] = [
+const PRIVATE_TLDS: [&str; 9] = [
     "arpa",
     "corp",
     "home",
@@ -29,7 +29,7 @@ const PRIVATE: [&str; 9] = [
 
 /// How browsers reach the client port.
 #[derive(Debug, Clone)]
-pub enum Sites {
+pub enum OriginCheck {
     Https,
     Http {
         /// Public names that are the store's own.
@@ -37,39 +37,41 @@ pub enum Sites {
     },
 }
 
-impl Sites {
+impl OriginCheck {
     /// Refuses a request that a browser may have sent for another site than the store's page. Programs are not
     /// concerned.
-    pub fn admit(&self, request: &Request) -> Result<(), Problem> {
+    pub fn check(&self, request: &Request) -> ApiResult<()> {
         let headers = request.headers();
-        let changes = !request.method().is_safe();
+        let is_write = !request.method().is_safe();
         if let Some(site) = headers.get("sec-fetch-site") {
-            let is_other = site == "cross-site" || site == "same-site";
-            return if changes && is_other {
-                Err(other_site())
+            let is_cross_site = site == "cross-site" || site == "same-site";
+            return if is_write && is_cross_site {
+                Err(cross_site())
             } else {
                 Ok(())
             };
         }
-        let Sites::Http { hosts } = self else {
+        let OriginCheck::Http { hosts } = self else {
             return Ok(());
         };
         let origin = headers.get(ORIGIN);
         // Every browser sends the languages of its user, and no script can keep it from that. Node's `fetch` sends them
         // too, but adds `Sec-Fetch-Mode`, which browsers send only together with `Sec-Fetch-Site`.
-        let is_of_browser = origin.is_some() || headers.contains_key(ACCEPT_LANGUAGE);
-        if !is_of_browser || headers.contains_key("sec-fetch-mode") {
+        let is_browser = origin.is_some() || headers.contains_key(ACCEPT_LANGUAGE);
+        if !is_browser || headers.contains_key("sec-fetch-mode") {
             return Ok(());
         }
         let host = match request.uri().authority() {
             Some(authority) => authority.as_str(),
             None => headers.get(HOST).map_or("", text),
         };
-        if changes && origin.is_some_and(|origin| !is_of_host(text(origin), host)) {
-            return Err(other_site());
+        if is_write && origin.is_some_and(|origin| !is_same_origin(text(origin), host)) {
+            return Err(cross_site());
         }
         match host.parse::<Authority>() {
-            Ok(authority) if !is_own(authority.host(), hosts) => Err(unknown(authority.host())),
+            Ok(authority) if !is_allowed_host(authority.host(), hosts) => {
+                Err(unknown_host(authority.host()))
+            }
             Ok(_) => Ok(()),
             Err(_) => Err(Problem::field("host", "must be the host of the store")),
         }
@@ -80,33 +82,33 @@ fn text(value: &HeaderValue) -> &str {
     value.to_str().unwrap_or_default()
 }
 
-fn is_of_host(origin: &str, host: &str) -> bool {
-    let place = origin.split_once("://");
-    place.is_some_and(|(_, place)| place.eq_ignore_ascii_case(host))
+fn is_same_origin(origin: &str, host: &str) -> bool {
+    let authority = origin.split_once("://");
+    authority.is_some_and(|(_, authority)| authority.eq_ignore_ascii_case(host))
 }
 
-fn is_own(host: &str, hosts: &[String]) -> bool {
+fn is_allowed_host(host: &str, hosts: &[String]) -> bool {
     let name = host.trim_start_matches('[').trim_end_matches([']', '.']);
     let name = name.to_ascii_lowercase();
     let is_public = match name.rsplit_once('.') {
-        Some((_, top)) => name.parse::<IpAddr>().is_err() && !PRIVATE.contains(&top),
+        Some((_, top)) => name.parse::<IpAddr>().is_err() && !PRIVATE_TLDS.contains(&top),
         None => false,
     };
     !is_public || hosts.iter().any(|own| own.eq_ignore_ascii_case(&name))
 }
 
-fn other_site() -> Problem {
+fn cross_site() -> Problem {
     let detail =
         "cross-site request rejected: in a browser, only the store's own web UI may make changes";
-    Problem::new(Case::OtherSite, detail)
+    Problem::new(Reason::OtherSite, detail)
 }
 
-fn unknown(host: &str) -> Problem {
+fn unknown_host(host: &str) -> Problem {
     let detail = format!(
         "browser request to unknown host {host} rejected to prevent DNS rebinding; if this is the store's hostname, \
          start it with --host {host}"
     );
-    Problem::new(Case::OtherSite, detail).fact("host", host)
+    Problem::new(Reason::OtherSite, detail).with("host", host)
 }
 
 #[cfg(test)]
@@ -114,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_public_names_have_to_be_given() {
+    fn only_public_hostnames_need_to_be_allowed() {
         let hosts = ["tasks.example.com".to_owned()];
         for own in [
             "127.0.0.1",
@@ -126,14 +128,14 @@ mod tests {
             "demo.shop.svc",
             "Tasks.Example.com.",
         ] {
-            assert!(is_own(own, &hosts), "{own}");
+            assert!(is_allowed_host(own, &hosts), "{own}");
         }
         for other in [
             "example.com",
             "tasks.example.com.evil.org",
             "1.2.3.4.nip.io",
         ] {
-            assert!(!is_own(other, &hosts), "{other}");
+            assert!(!is_allowed_host(other, &hosts), "{other}");
         }
     }
 }

@@ -7,55 +7,55 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::jwks::{self, Algorithm};
-use crate::error::{Case, Problem};
+use crate::error::{Problem, Reason};
 use limits::{TOKEN_CLOCKS_MS_MAX, TOKEN_LIFE_MS_MAX};
 use state::access::Caller;
 use state::access::row::AccessRow;
 
 /// Why a token is refused. The message repeats nothing from the token.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Refused {
+pub enum TokenError {
     Malformed,
-    OtherIssuer,
+    UnknownIssuer,
     UnknownKey(String),
     BadSignature,
-    OtherAudience,
-    NoEnd,
-    LongLife,
-    NotYet,
+    WrongAudience,
+    NoExpiry,
+    LifetimeTooLong,
+    NotYetValid,
     Expired,
-    NoAccount,
+    NotServiceAccount,
 }
 
-impl From<Refused> for Problem {
-    fn from(refused: Refused) -> Problem {
-        let why = match refused {
-            Refused::Expired => {
+impl From<TokenError> for Problem {
+    fn from(error: TokenError) -> Problem {
+        let why = match error {
+            TokenError::Expired => {
                 return Problem::new(
-                    Case::TokenExpired,
+                    Reason::TokenExpired,
                     "the token has expired; load a fresh one",
                 );
             }
-            Refused::Malformed => {
+            TokenError::Malformed => {
                 "it is not in the store's Secret and is not a ServiceAccount token"
             }
-            Refused::OtherIssuer => "it was issued by another Kubernetes cluster",
-            Refused::UnknownKey(_) => "its signing key is not in the API server's JWKS",
-            Refused::BadSignature => "signature verification failed",
-            Refused::OtherAudience => "its audience does not match this store",
-            Refused::NoEnd => {
+            TokenError::UnknownIssuer => "it was issued by another Kubernetes cluster",
+            TokenError::UnknownKey(_) => "its signing key is not in the API server's JWKS",
+            TokenError::BadSignature => "signature verification failed",
+            TokenError::WrongAudience => "its audience does not match this store",
+            TokenError::NoExpiry => {
                 "it has no expiration; request a token with an audience and an expiration"
             }
-            Refused::LongLife => "its lifetime exceeds 24 hours",
-            Refused::NotYet => "it is not valid yet",
-            Refused::NoAccount => "its subject is not a ServiceAccount",
+            TokenError::LifetimeTooLong => "its lifetime exceeds 24 hours",
+            TokenError::NotYetValid => "it is not valid yet",
+            TokenError::NotServiceAccount => "its subject is not a ServiceAccount",
         };
-        Problem::new(Case::TokenInvalid, format!("invalid token: {why}"))
+        Problem::new(Reason::TokenInvalid, format!("invalid token: {why}"))
     }
 }
 
 #[derive(Deserialize)]
-struct Head {
+struct Header {
     alg: Algorithm,
     #[serde(default)]
     kid: String,
@@ -82,30 +82,30 @@ enum Audience {
 
 /// Returns the token's caller, and the Unix time in milliseconds at which the token or its key ends, whichever is
 /// first.
-pub fn verify(token: &str, rules: &AccessRow, now_ms: u64) -> Result<(Caller, u64), Refused> {
-    let (signed, signature) = token.rsplit_once('.').ok_or(Refused::Malformed)?;
-    let (head, claims) = signed.split_once('.').ok_or(Refused::Malformed)?;
-    let (head, claims): (Head, Claims) = (part(head)?, part(claims)?);
+pub fn verify(token: &str, rules: &AccessRow, now_ms: u64) -> Result<(Caller, u64), TokenError> {
+    let (signed, signature) = token.rsplit_once('.').ok_or(TokenError::Malformed)?;
+    let (header, claims) = signed.split_once('.').ok_or(TokenError::Malformed)?;
+    let (header, claims): (Header, Claims) = (decode_segment(header)?, decode_segment(claims)?);
     let signature = URL_SAFE_NO_PAD.decode(signature);
-    let signature = signature.map_err(|_| Refused::Malformed)?;
+    let signature = signature.map_err(|_| TokenError::Malformed)?;
 
     let issuers = rules.issuers(now_ms);
     let mut issuers = issuers
         .filter(|(issuer, _)| issuer.url == claims.iss)
         .peekable();
-    issuers.peek().ok_or(Refused::OtherIssuer)?;
+    issuers.peek().ok_or(TokenError::UnknownIssuer)?;
     let known = issuers.flat_map(|(issuer, until_ms)| {
         let keys = jwks::read(&issuer.keys).into_iter();
         keys.map(move |key| (key, until_ms))
     });
     let mut known = known
-        .filter(|(key, _)| key.is_for(head.alg, &head.kid))
+        .filter(|(key, _)| key.matches(header.alg, &header.kid))
         .peekable();
     if known.peek().is_none() {
-        return Err(Refused::UnknownKey(head.kid));
+        return Err(TokenError::UnknownKey(header.kid));
     }
-    let signer = known.find(|(key, _)| key.has_signed(signed.as_bytes(), &signature));
-    let (_, until_ms) = signer.ok_or(Refused::BadSignature)?;
+    let signer = known.find(|(key, _)| key.verify(signed.as_bytes(), &signature));
+    let (_, until_ms) = signer.ok_or(TokenError::BadSignature)?;
 
     let audiences = match claims.aud {
         Some(Audience::One(one)) => vec![one],
@@ -113,38 +113,38 @@ pub fn verify(token: &str, rules: &AccessRow, now_ms: u64) -> Result<(Caller, u6
         None => Vec::new(),
     };
     if !audiences.iter().any(|one| rules.audiences.contains(one)) {
-        return Err(Refused::OtherAudience);
+        return Err(TokenError::WrongAudience);
     }
     let ms = |seconds: f64| (seconds * 1_000.0) as u64;
-    let ends_ms = claims.exp.map(ms).ok_or(Refused::NoEnd)?;
-    let begins_ms = claims.nbf.or(claims.iat).map_or(now_ms, ms);
-    if ends_ms.saturating_sub(begins_ms) > TOKEN_LIFE_MS_MAX {
-        return Err(Refused::LongLife);
+    let expires_ms = claims.exp.map(ms).ok_or(TokenError::NoExpiry)?;
+    let not_before_ms = claims.nbf.or(claims.iat).map_or(now_ms, ms);
+    if expires_ms.saturating_sub(not_before_ms) > TOKEN_LIFE_MS_MAX {
+        return Err(TokenError::LifetimeTooLong);
     }
-    if begins_ms > now_ms.saturating_add(TOKEN_CLOCKS_MS_MAX) {
-        return Err(Refused::NotYet);
+    if not_before_ms > now_ms.saturating_add(TOKEN_CLOCKS_MS_MAX) {
+        return Err(TokenError::NotYetValid);
     }
-    check_end(ends_ms, now_ms)?;
+    check_expiry(expires_ms, now_ms)?;
     let account = claims.sub.strip_prefix("system:serviceaccount:");
     let account = account.and_then(|account| account.split_once(':'));
-    let (namespace, name) = account.ok_or(Refused::NoAccount)?;
+    let (namespace, name) = account.ok_or(TokenError::NotServiceAccount)?;
     let caller = Caller::ServiceAccount {
         namespace: namespace.to_owned(),
         name: name.to_owned(),
     };
-    Ok((caller, ends_ms.min(until_ms)))
+    Ok((caller, expires_ms.min(until_ms)))
 }
 
-pub fn check_end(ends_ms: u64, now_ms: u64) -> Result<(), Refused> {
-    match ends_ms.saturating_add(TOKEN_CLOCKS_MS_MAX) > now_ms {
+pub fn check_expiry(expires_ms: u64, now_ms: u64) -> Result<(), TokenError> {
+    match expires_ms.saturating_add(TOKEN_CLOCKS_MS_MAX) > now_ms {
         true => Ok(()),
-        false => Err(Refused::Expired),
+        false => Err(TokenError::Expired),
     }
 }
 
-fn part<T: DeserializeOwned>(encoded: &str) -> Result<T, Refused> {
+fn decode_segment<T: DeserializeOwned>(encoded: &str) -> Result<T, TokenError> {
     let json = URL_SAFE_NO_PAD
         .decode(encoded)
-        .map_err(|_| Refused::Malformed)?;
-    serde_json::from_slice(&json).map_err(|_| Refused::Malformed)
+        .map_err(|_| TokenError::Malformed)?;
+    serde_json::from_slice(&json).map_err(|_| TokenError::Malformed)
 }

@@ -15,11 +15,12 @@ pub struct Signer {
 impl Signer {
     /// Makes a new key.
     pub fn new(id: &str) -> Signer {
-        let (way, chance) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
-        let new = EcdsaKeyPair::generate_pkcs8(way, &chance);
+        let (algorithm, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
+        let new = EcdsaKeyPair::generate_pkcs8(algorithm, &random);
         let new = new.expect("the system has randomness for a key");
         Signer {
-            pair: EcdsaKeyPair::from_pkcs8(way, new.as_ref(), &chance).expect("ring made the key"),
+            pair: EcdsaKeyPair::from_pkcs8(algorithm, new.as_ref(), &random)
+                .expect("ring made the key"),
             id: id.to_owned(),
         }
     }
@@ -35,8 +36,8 @@ impl Signer {
     }
 
     pub fn sign(&self, claims: &Value) -> String {
-        let head = json!({"alg": "ES256", "kid": self.id});
-        let signed = [&head, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string()));
+        let header = json!({"alg": "ES256", "kid": self.id});
+        let signed = [&header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string()));
         let signed = signed.join(".");
         let signature = self.pair.sign(&SystemRandom::new(), signed.as_bytes());
         let signature = signature.expect("the system has randomness for a signature");

@@ -8,12 +8,12 @@ use jiff::Timestamp;
 use ring::hmac::{self, HMAC_SHA256, Key};
 use taskstore_api::tls::sha256_hex;
 
-use crate::error::{Case, Problem};
+use crate::error::{ApiResult, Problem, Reason};
 
-const WAY: &str = "AWS4-HMAC-SHA256";
+const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 const DATE: &str = "x-amz-date";
 /// How far the time of a signature may be from now, in milliseconds.
-const APART_MS_MAX: u64 = 15 * 60 * 1_000;
+const CLOCK_SKEW_MS_MAX: u64 = 15 * 60 * 1_000;
 
 /// The signature of a request, from its header `AWS4-HMAC-SHA256 Credential=NAME/SCOPE, SignedHeaders=a;b,
 /// Signature=…`.
@@ -28,11 +28,11 @@ pub struct Signature<'a> {
 }
 
 impl<'a> Signature<'a> {
-    pub fn of(headers: &'a HeaderMap) -> Result<Signature<'a>, Problem> {
-        let signature = read(headers);
+    pub fn parse(headers: &'a HeaderMap) -> ApiResult<Signature<'a>> {
+        let signature = parse_header(headers);
         signature.ok_or_else(|| {
             Problem::new(
-                Case::TokenMissing,
+                Reason::TokenMissing,
                 "authentication required: sign the request with a token's name as the access key \
                  and the token as the secret key",
             )
@@ -46,7 +46,7 @@ impl<'a> Signature<'a> {
         head: &Parts,
         body: &[u8],
         now_ms: u64,
-    ) -> Result<(), Problem> {
+    ) -> ApiResult<()> {
         let signed_ms = self
             .date
             .parse::<Timestamp>()
@@ -54,13 +54,13 @@ impl<'a> Signature<'a> {
         let is_recent = signed_ms
             .ok()
             .and_then(|ms| u64::try_from(ms).ok())
-            .is_some_and(|ms| ms.abs_diff(now_ms) <= APART_MS_MAX);
+            .is_some_and(|ms| ms.abs_diff(now_ms) <= CLOCK_SKEW_MS_MAX);
         if !is_recent {
             let detail = "invalid signature: its timestamp differs from the store's clock by more than 15 minutes";
-            return Err(Problem::new(Case::TokenExpired, detail));
+            return Err(Problem::new(Reason::TokenExpired, detail));
         }
-        let hash = sha256_hex(self.request(head, body).as_bytes());
-        let text = format!("{WAY}\n{}\n{}\n{hash}", self.date, self.scope);
+        let hash = sha256_hex(self.canonical_request(head, body).as_bytes());
+        let text = format!("{ALGORITHM}\n{}\n{}\n{hash}", self.date, self.scope);
         let key = format!("AWS4{}", secret.unwrap_or_default()).into_bytes();
         let key = self.scope.split('/').fold(key, |key, part| {
             let key = Key::new(HMAC_SHA256, &key);
@@ -70,12 +70,12 @@ impl<'a> Signature<'a> {
         let verified = hmac::verify(&key, text.as_bytes(), &self.signature);
         match verified.is_ok() && secret.is_some() {
             true => Ok(()),
-            false => Err(refused()),
+            false => Err(rejected()),
         }
     }
 
     /// Returns the canonical form of a request, which the signature covers.
-    fn request(&self, head: &Parts, body: &[u8]) -> String {
+    fn canonical_request(&self, head: &Parts, body: &[u8]) -> String {
         let mut text = format!(
             "{}\n{}\n{}\n",
             head.method,
@@ -83,27 +83,27 @@ impl<'a> Signature<'a> {
             head.uri.query().unwrap_or_default()
         );
         for name in self.headers.split(';') {
-            let value = value(&head.headers, &head.uri, name);
-            let words: Vec<_> = value.split_whitespace().collect();
+            let header_value = header_value(&head.headers, &head.uri, name);
+            let words: Vec<_> = header_value.split_whitespace().collect();
             text += &format!("{name}:{}\n", words.join(" "));
         }
         text + &format!("\n{}\n{}", self.headers, sha256_hex(body))
     }
 }
 
-fn read(headers: &HeaderMap) -> Option<Signature<'_>> {
+fn parse_header(headers: &HeaderMap) -> Option<Signature<'_>> {
     let given = headers
         .get(AUTHORIZATION)?
         .to_str()
         .ok()?
-        .strip_prefix(WAY)?;
+        .strip_prefix(ALGORITHM)?;
     let part = |name: &str| {
         let mut parts = given
             .split(',')
             .filter_map(|part| part.trim().split_once('='));
         parts
             .find(|(known, _)| *known == name)
-            .map(|(_, value)| value)
+            .map(|(_, header_value)| header_value)
     };
     let (name, scope) = part("Credential")?.split_once('/')?;
     let signature = part("Signature")?;
@@ -119,10 +119,10 @@ fn read(headers: &HeaderMap) -> Option<Signature<'_>> {
 }
 
 /// Returns the value of a header. In HTTP/2, the host is a part of the address.
-fn value(headers: &HeaderMap, uri: &Uri, name: &str) -> String {
+fn header_value(headers: &HeaderMap, uri: &Uri, name: &str) -> String {
     let values = headers.get_all(name).iter();
     let values: Vec<_> = values
-        .map(|value| String::from_utf8_lossy(value.as_bytes()))
+        .map(|header_value| String::from_utf8_lossy(header_value.as_bytes()))
         .collect();
     match uri.authority() {
         Some(authority) if values.is_empty() && name == HOST => authority.to_string(),
@@ -131,10 +131,10 @@ fn value(headers: &HeaderMap, uri: &Uri, name: &str) -> String {
 }
 
 /// Returns the error for a wrong signature, which does not tell whether the access key exists.
-pub fn refused() -> Problem {
+pub fn rejected() -> Problem {
     let detail =
         "invalid signature: use a token's name as the access key and the token as the secret key";
-    Problem::new(Case::TokenInvalid, detail)
+    Problem::new(Reason::TokenInvalid, detail)
 }
 
 pub fn hex(bytes: &[u8]) -> String {

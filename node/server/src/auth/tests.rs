@@ -4,7 +4,7 @@ use std::os::unix::fs::symlink;
 
 use serde_json::{Value, json};
 
-use super::service_account::{Refused, verify};
+use super::service_account::{TokenError, verify};
 use super::signer::Signer;
 use super::*;
 use base64::Engine;
@@ -38,7 +38,7 @@ fn rules(signer: &Signer) -> AccessRow {
 }
 
 #[test]
-fn a_token_has_to_be_right_in_each_part() {
+fn every_claim_and_the_signature_are_verified() {
     let (signer, now_ms) = (Signer::new("k1"), 1_800_000_000_000);
     let now = now_ms / 1_000;
     let row = rules(&signer);
@@ -55,15 +55,23 @@ fn a_token_has_to_be_right_in_each_part() {
         ("aud", json!(AUDIENCE), Ok(&web)),
         ("exp", json!(now - 59), Ok(&web)),
         ("nbf", json!(now + 59), Ok(&web)),
-        ("iss", json!("https://other"), Err(Refused::OtherIssuer)),
-        ("aud", json!("other"), Err(Refused::OtherAudience)),
-        ("aud", json!(null), Err(Refused::OtherAudience)),
-        ("exp", json!(null), Err(Refused::NoEnd)),
-        ("exp", json!(now - 61), Err(Refused::Expired)),
-        ("exp", json!(now + 86_401), Err(Refused::LongLife)),
-        ("nbf", json!(now + 61), Err(Refused::NotYet)),
-        ("sub", json!("system:node:n1"), Err(Refused::NoAccount)),
-        ("exp", json!("soon"), Err(Refused::Malformed)),
+        (
+            "iss",
+            json!("https://other"),
+            Err(TokenError::UnknownIssuer),
+        ),
+        ("aud", json!("other"), Err(TokenError::WrongAudience)),
+        ("aud", json!(null), Err(TokenError::WrongAudience)),
+        ("exp", json!(null), Err(TokenError::NoExpiry)),
+        ("exp", json!(now - 61), Err(TokenError::Expired)),
+        ("exp", json!(now + 86_401), Err(TokenError::LifetimeTooLong)),
+        ("nbf", json!(now + 61), Err(TokenError::NotYetValid)),
+        (
+            "sub",
+            json!("system:node:n1"),
+            Err(TokenError::NotServiceAccount),
+        ),
+        ("exp", json!("soon"), Err(TokenError::Malformed)),
     ] {
         assert_eq!(
             with(name, value.clone()),
@@ -72,86 +80,93 @@ fn a_token_has_to_be_right_in_each_part() {
         );
     }
     let good = signer.sign(&claims(now_ms));
-    let refused = |token: &str| verify(token, &row, now_ms).expect_err(token);
+    let rejected = |token: &str| verify(token, &row, now_ms).expect_err(token);
     let (head, rest) = good.split_once('.').unwrap();
     let (_, signature) = rest.split_once('.').unwrap();
     let mut forged = claims(now_ms);
     forged["sub"] = json!("system:serviceaccount:shop:admin");
     let forged = URL_SAFE_NO_PAD.encode(forged.to_string());
     assert_eq!(
-        refused(&format!("{head}.{forged}.{signature}")),
-        Refused::BadSignature
+        rejected(&format!("{head}.{forged}.{signature}")),
+        TokenError::BadSignature
     );
     let unsigned = URL_SAFE_NO_PAD.encode(json!({"alg": "none", "kid": "k1"}).to_string());
-    assert_eq!(refused(&format!("{unsigned}.{rest}")), Refused::Malformed);
+    assert_eq!(
+        rejected(&format!("{unsigned}.{rest}")),
+        TokenError::Malformed
+    );
     let other = Signer::new("k2").sign(&claims(now_ms));
-    assert_eq!(refused(&other), Refused::UnknownKey("k2".into()));
+    assert_eq!(rejected(&other), TokenError::UnknownKey("k2".into()));
     let same_name = Signer::new("k1").sign(&claims(now_ms));
-    assert_eq!(refused(&same_name), Refused::BadSignature);
+    assert_eq!(rejected(&same_name), TokenError::BadSignature);
     for malformed in ["", ".", "..", "a.b.c", "a.b"] {
-        assert_eq!(refused(malformed), Refused::Malformed, "{malformed}");
+        assert_eq!(rejected(malformed), TokenError::Malformed, "{malformed}");
     }
 }
 
 #[test]
-fn a_token_ends_with_its_key() {
+fn a_token_expires_with_its_key() {
     let (signer, now_ms) = (Signer::new("k1"), 1_800_000_000_000);
     let token = signer.sign(&claims(now_ms));
     let mut row = rules(&signer);
-    let ends_ms = |row: &AccessRow| verify(&token, row, now_ms).map(|(_, ends_ms)| ends_ms);
-    assert_eq!(ends_ms(&row), Ok(now_ms + 3_600_000));
+    let expires_ms =
+        |row: &AccessRow| verify(&token, row, now_ms).map(|(_, expires_ms)| expires_ms);
+    assert_eq!(expires_ms(&row), Ok(now_ms + 3_600_000));
     let replaced = row.issuer.replace(Issuer {
         url: ISSUER.into(),
         keys: Signer::new("k2").keys(),
     });
     row.replaced = vec![(replaced.unwrap(), now_ms + 1)];
-    assert_eq!(ends_ms(&row), Ok(now_ms + 1));
+    assert_eq!(expires_ms(&row), Ok(now_ms + 1));
     row.replaced[0].1 = now_ms;
-    assert_eq!(ends_ms(&row), Err(Refused::UnknownKey("k1".into())));
+    assert_eq!(expires_ms(&row), Err(TokenError::UnknownKey("k1".into())));
 }
 
 #[test]
-fn a_caller_is_known_by_token_before_certificate() {
+fn a_token_takes_precedence_over_a_certificate() {
     let dir = tempfile::tempdir().unwrap();
     let (long, short) = ("s".repeat(TOKEN_CHARS_MIN), "s".repeat(TOKEN_CHARS_MIN - 1));
     std::fs::write(dir.path().join("on-call"), format!("\n {long} \n")).unwrap();
     std::fs::write(dir.path().join("short"), &short).unwrap();
     let unknown_key = watch::Sender::default();
-    let callers = Callers::new(Some(dir.path()), unknown_key.clone());
+    let authenticator = Authenticator::new(Some(dir.path()), unknown_key.clone());
     let signer = Signer::new("k1");
     let row = Arc::new(rules(&signer));
-    let ask = |token: Option<&str>, certificate: Option<&str>| {
-        let shown = Shown {
+    let identify = |token: Option<&str>, certificate: Option<&str>| {
+        let credentials = Credentials {
             token: token.map(Token::new),
             certificate: certificate.map(str::to_owned),
         };
-        let found = callers.identify(&row, &shown);
-        found.map_err(|problem| problem.case.reason())
+        let found = authenticator.identify(&row, &credentials);
+        found.map_err(|problem| problem.reason.as_str())
     };
     let on_call = Caller::Token("on-call".into());
-    assert_eq!(ask(Some(&long), Some("mailer")), Ok(on_call.clone()));
+    assert_eq!(identify(Some(&long), Some("mailer")), Ok(on_call.clone()));
     assert_eq!(
-        ask(None, Some("mailer")),
+        identify(None, Some("mailer")),
         Ok(Caller::Certificate("mailer".into()))
     );
-    assert_eq!(ask(Some(&short), Some("mailer")), Err("TOKEN_INVALID"));
-    assert_eq!(ask(None, None), Err("TOKEN_MISSING"));
+    assert_eq!(identify(Some(&short), Some("mailer")), Err("TOKEN_INVALID"));
+    assert_eq!(identify(None, None), Err("TOKEN_MISSING"));
     let mut claims = claims(now_ms());
     let good = signer.sign(&claims);
     for _ in 0..2 {
-        assert!(ask(Some(&good), None).is_ok());
+        assert!(identify(Some(&good), None).is_ok());
     }
-    assert_eq!(callers.verified().against(&row).len(), 1);
+    assert_eq!(authenticator.cache().for_rules(&row).len(), 1);
     claims["exp"] = json!(now_ms() / 1_000 - 100);
-    assert_eq!(ask(Some(&signer.sign(&claims)), None), Err("TOKEN_EXPIRED"));
     assert_eq!(
-        ask(Some(&Signer::new("k2").sign(&claims)), None),
+        identify(Some(&signer.sign(&claims)), None),
+        Err("TOKEN_EXPIRED")
+    );
+    assert_eq!(
+        identify(Some(&Signer::new("k2").sign(&claims)), None),
         Err("TOKEN_INVALID")
     );
     assert_eq!(*unknown_key.borrow(), "k2");
     std::fs::remove_file(dir.path().join("on-call")).unwrap();
-    callers.reload();
-    assert_eq!(ask(Some(&long), None), Err("TOKEN_INVALID"));
+    authenticator.reload();
+    assert_eq!(identify(Some(&long), None), Err("TOKEN_INVALID"));
 }
 
 /// The token and the key are the example of RFC 7515, appendix A.2.
@@ -167,44 +182,44 @@ fn a_token_may_be_signed_with_rsa() {
         }),
         ..AccessRow::default()
     };
-    let refused = |token: &str| verify(token, &row, 0).unwrap_err();
+    let rejected = |token: &str| verify(token, &row, 0).unwrap_err();
     // The signature is checked before the audience, so this refusal shows that the signature is right.
-    assert_eq!(refused(TOKEN), Refused::OtherAudience);
+    assert_eq!(rejected(TOKEN), TokenError::WrongAudience);
     let other = TOKEN.replace(".cC4h", ".dC4h");
-    assert_eq!(refused(&other), Refused::BadSignature);
+    assert_eq!(rejected(&other), TokenError::BadSignature);
 }
 
 /// The kubelet writes each version of a Secret into a folder of its own, and then turns a link to it.
 #[test]
-fn tokens_of_a_mounted_secret_change_and_end() {
+fn tokens_follow_a_mounted_secret() {
     let mounted = tempfile::tempdir().unwrap();
-    let callers = Callers::new(
+    let authenticator = Authenticator::new(
         Some(&mounted.path().join("tokens")),
         watch::Sender::default(),
     );
     let row = Arc::new(AccessRow::default());
     let knows = |text: &str| {
-        let shown = Shown {
+        let credentials = Credentials {
             token: Some(Token::new(&text.repeat(TOKEN_CHARS_MIN))),
             certificate: None,
         };
-        callers.identify(&row, &shown).ok()
+        authenticator.identify(&row, &credentials).ok()
     };
     let on_call = Some(Caller::Token("on-call".into()));
     assert_eq!(knows("a"), None, "a member starts without the Secret");
 
-    let folder = mounted.path().join("tokens");
-    fs::create_dir(&folder).unwrap();
-    symlink("..data/on-call", folder.join("on-call")).unwrap();
+    let dir = mounted.path().join("tokens");
+    fs::create_dir(&dir).unwrap();
+    symlink("..data/on-call", dir.join("on-call")).unwrap();
     let write = |version: &str, token: Option<&str>| {
-        fs::create_dir(folder.join(version)).unwrap();
+        fs::create_dir(dir.join(version)).unwrap();
         if let Some(token) = token {
             let text = token.repeat(TOKEN_CHARS_MIN);
-            fs::write(folder.join(version).join("on-call"), text).unwrap();
+            fs::write(dir.join(version).join("on-call"), text).unwrap();
         }
-        symlink(version, folder.join("..new")).unwrap();
-        fs::rename(folder.join("..new"), folder.join("..data")).unwrap();
-        callers.reload();
+        symlink(version, dir.join("..new")).unwrap();
+        fs::rename(dir.join("..new"), dir.join("..data")).unwrap();
+        authenticator.reload();
     };
     write("..1", Some("a"));
     assert_eq!((knows("a"), knows("b")), (on_call.clone(), None));
@@ -214,25 +229,25 @@ fn tokens_of_a_mounted_secret_change_and_end() {
     assert_eq!(knows("b"), None);
     write("..4", Some("c"));
     assert_eq!(knows("c"), on_call);
-    fs::remove_dir_all(&folder).unwrap();
-    callers.reload();
+    fs::remove_dir_all(&dir).unwrap();
+    authenticator.reload();
     assert_eq!(knows("c"), None);
 }
 
 #[test]
-fn a_member_remembers_a_bounded_number_of_tokens_and_serves_further_ones() {
+fn a_full_token_cache_still_accepts_new_tokens() {
     let signer = Signer::new("k1");
     let row = Arc::new(rules(&signer));
     let token = Token::new(&signer.sign(&claims(now_ms())));
     // Tokens that have ended make room.
-    for (ends_ms, remembered) in [(u64::MAX, TOKENS_KNOWN_MAX), (0, 1)] {
-        let callers = Callers::new(None, watch::Sender::default());
+    for (expires_ms, remembered) in [(u64::MAX, TOKENS_KNOWN_MAX), (0, 1)] {
+        let authenticator = Authenticator::new(None, watch::Sender::default());
         let caller = Caller::Token("other".into());
-        let known = Known { caller, ends_ms };
+        let known = CachedToken { caller, expires_ms };
         let hashes = (0..TOKENS_KNOWN_MAX).map(|number| blake3::hash(&number.to_le_bytes()));
         let others = hashes.map(|hash| (*hash.as_bytes(), known.clone()));
-        callers.verified().against(&row).extend(others);
-        assert!(callers.of_token(&row, &token).is_ok());
-        assert_eq!(callers.verified().against(&row).len(), remembered);
+        authenticator.cache().for_rules(&row).extend(others);
+        assert!(authenticator.identify_token(&row, &token).is_ok());
+        assert_eq!(authenticator.cache().for_rules(&row).len(), remembered);
     }
 }

@@ -12,29 +12,29 @@ use http::{HeaderMap, HeaderValue, Request, Response};
 use taskstore_api::frames::{self, Frames};
 use tonic::Status;
 
-use crate::error::{Case, Problem};
-use crate::handlers::dispatch::{Calls, Patience};
+use crate::error::{ApiResult, Problem, Reason};
+use crate::handlers::dispatch::{Deadline, Dispatcher};
 use crate::handlers::operations::Operation;
 use crate::net::body::read_body;
 use limits::REQUEST_BYTES_MAX;
 
-pub const CONTENT: HeaderValue = HeaderValue::from_static("application/grpc");
+pub const MEDIA_TYPE: HeaderValue = HeaderValue::from_static("application/grpc");
 
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
 /// Refuses an idempotency key where nothing uses it, because it must not be silently ignored. The name is the
 /// same in gRPC metadata and in HTTP headers.
-pub fn refuse_idempotency_key(headers: &HeaderMap) -> Result<(), Problem> {
+pub fn reject_idempotency_key(headers: &HeaderMap) -> ApiResult<()> {
     if !headers.contains_key(IDEMPOTENCY_KEY) {
         return Ok(());
     }
     let detail = "Idempotency-Key applies only to record writes over HTTP; a create is idempotent by its id, a \
                   settle by its lease token, a claim by its claim id, and a gRPC transaction by its request_id";
-    Err(Problem::new(Case::FeatureNotActive, detail))
+    Err(Problem::new(Reason::FeatureNotActive, detail))
 }
 
 /// Returns how long the caller waits, from `grpc-timeout`: up to eight digits and a unit.
-fn asked_timeout(headers: &HeaderMap) -> Result<Option<Duration>, Problem> {
+fn client_timeout(headers: &HeaderMap) -> ApiResult<Option<Duration>> {
     let Some(value) = headers.get("grpc-timeout") else {
         return Ok(None);
     };
@@ -70,42 +70,44 @@ fn asked_timeout(headers: &HeaderMap) -> Result<Option<Duration>, Problem> {
 }
 
 /// Answers a request with one message.
-pub async fn answer(
-    calls: &Calls,
+pub async fn serve(
+    dispatcher: &Dispatcher,
     operation: Option<&'static Operation>,
     request: Request<Body>,
-) -> Result<Response<Bytes>, Problem> {
-    let operation = known(operation)?;
+) -> ApiResult<Response<Bytes>> {
+    let operation = require_operation(operation)?;
     let (head, body) = request.into_parts();
-    let patience = asked_timeout(&head.headers).map(Patience::new);
+    let deadline = client_timeout(&head.headers).map(Deadline::new);
     let body = read_body("message", frames::HEAD_BYTES + REQUEST_BYTES_MAX, body).await;
-    calls.authenticate(Some(operation))?;
-    refuse_idempotency_key(&head.headers)?;
-    refuse_compression(&head.headers)?;
-    let patience = patience?;
-    let answer = calls.serve(operation, message(body?)?, patience).await?;
+    dispatcher.authenticate(Some(operation))?;
+    reject_idempotency_key(&head.headers)?;
+    reject_compression(&head.headers)?;
+    let deadline = deadline?;
+    let encoded = dispatcher
+        .serve(operation, message(body?)?, deadline)
+        .await?;
     let mut framed = BytesMut::new();
-    frames::put_bytes(&answer, &mut framed);
+    frames::put_bytes(&encoded, &mut framed);
     let mut response = Response::new(framed.freeze());
-    response.headers_mut().insert(CONTENT_TYPE, CONTENT);
+    response.headers_mut().insert(CONTENT_TYPE, MEDIA_TYPE);
     Ok(response)
 }
 
-pub fn known(operation: Option<&'static Operation>) -> Result<&'static Operation, Problem> {
-    operation.ok_or_else(|| Problem::new(Case::PathNotFound, "unknown gRPC method"))
+pub fn require_operation(operation: Option<&'static Operation>) -> ApiResult<&'static Operation> {
+    operation.ok_or_else(|| Problem::new(Reason::PathNotFound, "unknown gRPC method"))
 }
 
-pub fn refuse_compression(headers: &HeaderMap) -> Result<(), Problem> {
+pub fn reject_compression(headers: &HeaderMap) -> ApiResult<()> {
     match headers.get("grpc-encoding") {
         Some(encoding) if encoding != "identity" => {
-            Err(Problem::compressed(Case::FeatureNotActive, "the message"))
+            Err(Problem::compressed(Reason::FeatureNotActive, "the message"))
         }
         _ => Ok(()),
     }
 }
 
 /// Takes the message out of a whole body.
-fn message(body: Bytes) -> Result<Bytes, Problem> {
+fn message(body: Bytes) -> ApiResult<Bytes> {
     let mut frames = Frames::new(REQUEST_BYTES_MAX);
     frames.push(body);
     match frames.next_bytes() {
@@ -134,11 +136,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_timeout_is_read_in_every_unit_and_refused_when_malformed() {
+    fn grpc_timeout_is_parsed_in_every_unit() {
         let read = |text: &str| {
             let mut headers = HeaderMap::new();
             headers.insert("grpc-timeout", text.parse().unwrap());
-            asked_timeout(&headers).ok().flatten()
+            client_timeout(&headers).ok().flatten()
         };
         assert_eq!(read("2H"), Some(Duration::from_secs(7_200)));
         assert_eq!(read("99999999S"), Some(Duration::from_secs(99_999_999)));
@@ -147,6 +149,6 @@ mod tests {
         for malformed in ["", "S", "5", "-5S", "123456789S", "5s", "5 S"] {
             assert_eq!(read(malformed), None, "{malformed}");
         }
-        assert_eq!(asked_timeout(&HeaderMap::new()), Ok(None));
+        assert_eq!(client_timeout(&HeaderMap::new()), Ok(None));
     }
 }

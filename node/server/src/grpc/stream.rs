@@ -1,4 +1,4 @@
-//! Serves `Calls`: many calls over one stream.
+//! Serves `Dispatcher`: many calls over one stream.
 //!
 //! ```text
 //! requests ─▶ Talk ─▶ calls, side by side ─▶ Answers, the body of the response
@@ -28,14 +28,14 @@ use tokio::sync::mpsc;
 use tonic::Status;
 
 use crate::auth::Token;
-use crate::error::{Case, Problem};
+use crate::error::{ApiResult, Problem, Reason};
 use crate::grpc;
-use crate::handlers::dispatch::Patience;
+use crate::handlers::dispatch::Deadline;
 use crate::handlers::operations::Operation;
-use crate::net::backpressure::{Answer, PIECE_BYTES, Room};
-use crate::net::body::Held;
-use crate::net::connection::{OfConnection, Share};
-use crate::port::{self, Front};
+use crate::net::backpressure::{CHUNK_BYTES, ResponseBody, ResponsePermit};
+use crate::net::body::RequestPermit;
+use crate::net::connection::{ConnectionState, Slot};
+use crate::port::{self, ClientPort};
 use limits::{STREAM_CALLS_MAX, STREAM_REFUSALS_MAX, STREAM_REQUEST_BYTES_MAX, STREAMS_MAX};
 
 /// Bytes of one message: a request, with what says how to serve it.
@@ -44,59 +44,59 @@ const MESSAGE_BYTES_MAX: usize = STREAM_REQUEST_BYTES_MAX + (1 << 10);
 const RETRY_MS: u64 = 50;
 
 /// Agrees to a stream, and begins to serve it.
-pub fn connect(front: &Arc<Front>, request: Request) -> Result<Response, Problem> {
-    grpc::refuse_idempotency_key(request.headers())?;
-    grpc::refuse_compression(request.headers())?;
-    let connection = OfConnection::of(&request);
+pub fn connect(port: &Arc<ClientPort>, request: Request) -> ApiResult<Response> {
+    grpc::reject_idempotency_key(request.headers())?;
+    grpc::reject_compression(request.headers())?;
+    let connection = ConnectionState::of(&request);
     let Some(stream) = connection.begin_stream() else {
         // With this code, callers make their calls one by one.
         let detail = format!("limit exceeded: {STREAMS_MAX} call streams per connection");
-        return Err(Problem::new(Case::FeatureNotActive, detail));
+        return Err(Problem::new(Reason::FeatureNotActive, detail));
     };
-    let (answers, ready) = mpsc::channel(STREAM_CALLS_MAX + STREAM_REFUSALS_MAX);
-    let talk = Talk {
-        front: front.clone(),
+    let (responses, ready) = mpsc::channel(STREAM_CALLS_MAX + STREAM_REFUSALS_MAX);
+    let session = Session {
+        port: port.clone(),
         connection: connection.clone(),
-        answers,
+        responses,
         _stream: stream,
     };
-    connection.run(talk.run(request.into_body()));
-    let mut response = Response::new(Body::new(Answers {
+    connection.run(session.run(request.into_body()));
+    let mut response = Response::new(Body::new(ResponseStream {
         ready,
-        answer: None,
+        response: None,
         trailers: None,
     }));
     let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, grpc::CONTENT);
-    if let Ok(store_id) = front.calls.store_id().parse() {
+    headers.insert(CONTENT_TYPE, grpc::MEDIA_TYPE);
+    if let Ok(store_id) = port.dispatcher.store_id().parse() {
         headers.insert(STORE_HEADER, store_id);
     }
     Ok(response)
 }
 
 /// What goes out on the stream.
-enum Ready {
+enum Outgoing {
     /// An answer, with what it takes of the connection until it leaves. Refusals take no call's share.
-    Answer {
-        answer: CallAnswer,
-        room: Room,
-        _share: Option<Share>,
+    Response {
+        response: CallAnswer,
+        permit: ResponsePermit,
+        _slot: Option<Slot>,
     },
     /// The end of the stream.
     End(HeaderMap),
 }
 
-type Place = mpsc::OwnedPermit<Ready>;
+type OutboxSlot = mpsc::OwnedPermit<Outgoing>;
 
 /// The service of one stream.
-struct Talk {
-    front: Arc<Front>,
-    connection: Arc<OfConnection>,
-    answers: mpsc::Sender<Ready>,
-    _stream: Share,
+struct Session {
+    port: Arc<ClientPort>,
+    connection: Arc<ConnectionState>,
+    responses: mpsc::Sender<Outgoing>,
+    _stream: Slot,
 }
 
-impl Talk {
+impl Session {
     /// Serves calls until the caller makes no more, or the member stops. Then the running ones are still answered.
     /// A member that stops refuses further calls at once, because a running one may wait for long.
     async fn run(self, mut requests: Body) {
@@ -106,15 +106,15 @@ impl Talk {
         // A token says whose calls follow. A later one stands for those behind it.
         let mut token: Option<Token> = None;
         // Room for a request of which only a part has arrived.
-        let mut begun: Option<Held> = None;
+        let mut partial: Option<RequestPermit> = None;
         let mut end: Option<Status> = None;
         let (mut is_full, mut is_stopping) = (false, false);
         let mut stopped = pin!(self.connection.stop.cancelled());
-        let mut left = pin!(self.answers.closed());
+        let mut client_gone = pin!(self.responses.closed());
         loop {
             while end.is_none() && !frames.is_empty() {
                 // A call is read only once there is a place for its answer.
-                let Ok(place) = self.answers.clone().try_reserve_owned() else {
+                let Ok(outbox) = self.responses.clone().try_reserve_owned() else {
                     is_full = true;
                     break;
                 };
@@ -131,10 +131,10 @@ impl Talk {
                     token = Some(Token::new(&call.token));
                 }
                 if call.method.is_empty() {
-                    let Some(given_up) = by_number.remove(&call.number) else {
+                    let Some(cancelled) = by_number.remove(&call.number) else {
                         continue;
                     };
-                    given_up.abort();
+                    cancelled.abort();
                     // The next call may need the share of this one, which ends when it is polled.
                     break;
                 }
@@ -145,27 +145,29 @@ impl Talk {
                     break;
                 }
                 if is_stopping {
-                    let problem = Problem::new(Case::NotReady, "the member is stopping");
-                    self.refuse(call.number, problem, place);
+                    let problem = Problem::new(Reason::NotReady, "the member is stopping");
+                    self.reject(call.number, problem, outbox);
                     continue;
                 }
-                let Some(share) = self.connection.begin_call() else {
+                let Some(slot) = self.connection.begin_call() else {
                     let bound = format!(
                         "limit exceeded: {STREAM_CALLS_MAX} calls in flight per connection"
                     );
-                    let problem = Problem::new(Case::Quota, bound).retry_after_ms(RETRY_MS);
-                    self.refuse(call.number, problem, place);
+                    let problem = Problem::new(Reason::Quota, bound).retry_after_ms(RETRY_MS);
+                    self.reject(call.number, problem, outbox);
                     continue;
                 };
                 let number = call.number;
-                let (answer, handle) = abortable(self.answer(call, token.clone(), place, share));
+                let (response, handle) = abortable(self.respond(call, token.clone(), outbox, slot));
                 by_number.insert(number, handle);
-                running.push(answer);
+                running.push(response);
             }
-            if end.is_none() && frames.incomplete_bytes() != begun.as_ref().map_or(0, Held::bytes) {
-                begun = None;
-                match self.front.bodies.hold(frames.incomplete_bytes()) {
-                    Ok(held) => begun = Some(held),
+            if end.is_none()
+                && frames.incomplete_bytes() != partial.as_ref().map_or(0, RequestPermit::bytes)
+            {
+                partial = None;
+                match self.port.request_budget.hold(frames.incomplete_bytes()) {
+                    Ok(permit) => partial = Some(permit),
                     Err(problem) => end = Some(problem.into()),
                 }
             }
@@ -174,19 +176,19 @@ impl Talk {
             }
             tokio::select! {
                 biased;
-                Some(answered) = running.next(), if !running.is_empty() => {
-                    if let Ok(number) = answered {
+                Some(finished) = running.next(), if !running.is_empty() => {
+                    if let Ok(number) = finished {
                         by_number.remove(&number);
                     }
                 }
-                () = &mut left => return,
+                () = &mut client_gone => return,
                 () = &mut stopped, if !is_stopping => is_stopping = true,
-                place = self.answers.reserve(), if is_full && end.is_none() => {
-                    drop(place);
+                outbox = self.responses.reserve(), if is_full && end.is_none() => {
+                    drop(outbox);
                     is_full = false;
                 }
-                piece = requests.frame(), if !is_full && !frames.has_rest() && end.is_none() => match piece {
-                    Some(Ok(piece)) => piece.into_data().into_iter().for_each(|piece| frames.push(piece)),
+                chunk = requests.frame(), if !is_full && !frames.has_rest() && end.is_none() => match chunk {
+                    Some(Ok(chunk)) => chunk.into_data().into_iter().for_each(|chunk| frames.push(chunk)),
                     // The connection is lost, or the caller has dropped the stream.
                     Some(Err(_)) => return,
                     None => end = Some(Status::ok("")),
@@ -195,86 +197,92 @@ impl Talk {
         }
         let end = grpc::trailers(&end.unwrap_or_else(|| Status::ok("")));
         // If nobody reads the end, nobody needs it.
-        let _ = self.answers.send(Ready::End(end)).await;
+        let _ = self.responses.send(Outgoing::End(end)).await;
     }
 
     /// Makes a call, puts the answer into its place, and returns the call's number.
-    async fn answer(
+    async fn respond(
         &self,
         call: CallRequest,
         token: Option<Token>,
-        place: Place,
-        share: Share,
+        outbox: OutboxSlot,
+        slot: Slot,
     ) -> u64 {
         let number = call.number;
-        match self.answer_one(call, token).await {
-            Ok((answer, room)) => {
-                let answer = CallAnswer {
+        match self.execute(call, token).await {
+            Ok((response, permit)) => {
+                let response = CallAnswer {
                     number,
-                    answer,
-                    leader: self.front.calls.leader().unwrap_or_default(),
+                    answer: response,
+                    leader: self.port.dispatcher.leader().unwrap_or_default(),
                     ..CallAnswer::default()
                 };
-                place.send(Ready::Answer {
-                    answer,
-                    room,
-                    _share: Some(share),
+                outbox.send(Outgoing::Response {
+                    response,
+                    permit,
+                    _slot: Some(slot),
                 });
             }
-            Err(problem) => self.refuse(number, problem, place),
+            Err(problem) => self.reject(number, problem, outbox),
         }
         number
     }
 
-    async fn answer_one(
+    async fn execute(
         &self,
         call: CallRequest,
         token: Option<Token>,
-    ) -> Result<(Bytes, Room), Problem> {
-        let (front, connection) = (&self.front, &self.connection);
-        port::check_incarnation(front.incarnation, call.incarnation)?;
-        let operation = grpc::known(Operation::of_grpc(&call.method))?;
-        front.unread.admit(operation.is_brief(), connection)?;
-        let _held = front.bodies.hold(call.request.len())?;
-        let asked = Some(call.timeout_ms).filter(|asked| *asked > 0);
-        let patience = Patience::new(asked.map(Duration::from_millis));
-        let calls = front.calls.of(|| port::shown(token, connection));
-        calls.authenticate(Some(operation))?;
-        let answer = calls.serve(operation, call.request, patience);
-        let answer = port::with_timeout(answer).await?;
-        let room = front
-            .unread
-            .take(answer.len(), operation.is_read(), connection)?;
-        Ok((answer.into(), room))
+    ) -> ApiResult<(Bytes, ResponsePermit)> {
+        let (port, connection) = (&self.port, &self.connection);
+        port::check_incarnation(port.incarnation, call.incarnation)?;
+        let operation = grpc::require_operation(Operation::by_grpc_path(&call.method))?;
+        port.response_budget
+            .admit(operation.has_small_response(), connection)?;
+        let _permit = port.request_budget.hold(call.request.len())?;
+        let timeout = Some(call.timeout_ms).filter(|ms| *ms > 0);
+        let deadline = Deadline::new(timeout.map(Duration::from_millis));
+        let dispatcher = port
+            .dispatcher
+            .for_client(|| port::credentials(token, connection));
+        dispatcher.authenticate(Some(operation))?;
+        let response = dispatcher.serve(operation, call.request, deadline);
+        let response = port::with_timeout(response).await?;
+        let permit = port
+            .response_budget
+            .take(response.len(), operation.is_read(), connection)?;
+        Ok((response.into(), permit))
     }
 
-    fn refuse(&self, number: u64, problem: Problem, place: Place) {
+    fn reject(&self, number: u64, problem: Problem, outbox: OutboxSlot) {
         let error = Bytes::copy_from_slice(Status::from(problem).details());
-        let room = self.front.unread.take(error.len(), true, &self.connection);
-        let answer = CallAnswer {
+        let permit = self
+            .port
+            .response_budget
+            .take(error.len(), true, &self.connection);
+        let response = CallAnswer {
             number,
             error,
             ..CallAnswer::default()
         };
         // There is always room for a few bytes.
-        if let Ok(room) = room {
-            place.send(Ready::Answer {
-                answer,
-                room,
-                _share: None,
+        if let Ok(permit) = permit {
+            outbox.send(Outgoing::Response {
+                response,
+                permit,
+                _slot: None,
             });
         }
     }
 }
 
 /// The body of the response. Answers that are ready together leave together.
-struct Answers {
-    ready: mpsc::Receiver<Ready>,
-    answer: Option<Answer>,
+struct ResponseStream {
+    ready: mpsc::Receiver<Outgoing>,
+    response: Option<ResponseBody>,
     trailers: Option<HeaderMap>,
 }
 
-impl http_body::Body for Answers {
+impl http_body::Body for ResponseStream {
     type Data = Bytes;
     type Error = std::convert::Infallible;
 
@@ -283,45 +291,47 @@ impl http_body::Body for Answers {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
         loop {
-            if let Some(piece) = self.answer.as_mut().and_then(Answer::piece) {
-                return Poll::Ready(Some(Ok(Frame::data(piece))));
+            if let Some(chunk) = self.response.as_mut().and_then(ResponseBody::chunk) {
+                return Poll::Ready(Some(Ok(Frame::data(chunk))));
             }
             // An answer that has left must not count as unread while the stream rests.
-            self.answer = None;
+            self.response = None;
             if let Some(trailers) = self.trailers.take() {
                 return Poll::Ready(Some(Ok(Frame::trailers(trailers))));
             }
             let Some(first) = ready!(self.ready.poll_recv(cx)) else {
                 return Poll::Ready(None);
             };
-            self.gather(first);
+            self.coalesce(first);
         }
     }
 }
 
-impl Answers {
-    fn gather(&mut self, first: Ready) {
-        let (mut out, mut room): (_, Option<Room>) = (BytesMut::new(), None);
+impl ResponseStream {
+    fn coalesce(&mut self, first: Outgoing) {
+        let (mut out, mut permit): (_, Option<ResponsePermit>) = (BytesMut::new(), None);
         let mut next = Some(first);
         while let Some(ready) = next {
             match ready {
-                Ready::Answer {
-                    answer, room: more, ..
+                Outgoing::Response {
+                    response,
+                    permit: more,
+                    ..
                 } => {
-                    frames::put(&answer, &mut out);
-                    match &mut room {
-                        Some(room) => room.join(more),
-                        None => room = Some(more),
+                    frames::put(&response, &mut out);
+                    match &mut permit {
+                        Some(permit) => permit.join(more),
+                        None => permit = Some(more),
                     }
                 }
-                Ready::End(trailers) => self.trailers = Some(trailers),
+                Outgoing::End(trailers) => self.trailers = Some(trailers),
             }
-            next = match out.len() < PIECE_BYTES {
+            next = match out.len() < CHUNK_BYTES {
                 true => self.ready.try_recv().ok(),
                 false => None,
             };
         }
-        self.answer = room.map(|room| Answer::new(out.freeze(), room, None));
+        self.response = permit.map(|permit| ResponseBody::new(out.freeze(), permit, None));
     }
 }
 
@@ -338,29 +348,32 @@ mod tests {
     use tower::ServiceExt;
 
     use super::*;
-    use crate::auth::origin_check::Sites;
-    use crate::handlers::dispatch::Calls;
-    use crate::net::backpressure::Unread;
+    use crate::auth::origin_check::OriginCheck;
+    use crate::handlers::dispatch::Dispatcher;
+    use crate::net::backpressure::ResponseBudget;
     use service::{Door, request};
 
     #[tokio::test]
-    async fn a_stream_at_rest_has_no_unread_answers() {
-        let (unread, connection) = (Unread::default(), Arc::new(OfConnection::default()));
-        let Ok(room) = unread.take(9, true, &connection) else {
+    async fn an_idle_stream_has_no_unread_bytes() {
+        let (response_budget, connection) = (
+            ResponseBudget::default(),
+            Arc::new(ConnectionState::default()),
+        );
+        let Ok(permit) = response_budget.take(9, true, &connection) else {
             panic!("there is room");
         };
-        let (answers, ready) = mpsc::channel(1);
-        let mut body = Answers {
+        let (responses, ready) = mpsc::channel(1);
+        let mut body = ResponseStream {
             ready,
-            answer: None,
+            response: None,
             trailers: None,
         };
-        let answer = Ready::Answer {
-            answer: CallAnswer::default(),
-            room,
-            _share: None,
+        let response = Outgoing::Response {
+            response: CallAnswer::default(),
+            permit,
+            _slot: None,
         };
-        assert!(answers.send(answer).await.is_ok());
+        assert!(responses.send(response).await.is_ok());
         assert!(body.frame().await.is_some());
         assert!(futures::poll!(body.frame()).is_pending());
         assert_eq!(connection.unread_bytes.load(Ordering::Relaxed), 0);
@@ -368,7 +381,7 @@ mod tests {
     /// Begins each call, and ends it once it is told to.
     #[derive(Default)]
     struct Slow {
-        begun: Notify,
+        started: Notify,
         end: Notify,
     }
 
@@ -379,7 +392,7 @@ mod tests {
             _: Instant,
         ) -> BoxFuture<'_, Result<request::Response, request::Error>> {
             Box::pin(async move {
-                self.begun.notify_one();
+                self.started.notify_one();
                 self.end.notified().await;
                 Err(request::Error::DiskHighWater)
             })
@@ -407,47 +420,50 @@ mod tests {
     }
 
     /// Returns the number of the call that was refused next, and the refusal.
-    async fn refused(answers: &mut Body) -> (u64, String) {
-        let piece = answers.frame().await.unwrap().unwrap();
+    async fn next_rejection(responses: &mut Body) -> (u64, String) {
+        let chunk = responses.frame().await.unwrap().unwrap();
         let mut frames = Frames::new(1 << 10);
-        frames.push(piece.into_data().unwrap());
-        let answer: CallAnswer = frames.message().unwrap().unwrap();
-        let error = String::from_utf8_lossy(&answer.error).into_owned();
-        (answer.number, error)
+        frames.push(chunk.into_data().unwrap());
+        let response: CallAnswer = frames.message().unwrap().unwrap();
+        let error = String::from_utf8_lossy(&response.error).into_owned();
+        (response.number, error)
     }
 
     #[tokio::test]
-    async fn a_member_that_stops_refuses_calls_while_others_still_run() {
-        let (slow, connection) = (Arc::new(Slow::default()), Arc::new(OfConnection::default()));
-        let calls = Calls::new(slow.clone(), Arc::default());
-        let router = crate::router(calls, 1, Sites::Https);
+    async fn shutdown_rejects_new_calls_and_finishes_those_in_flight() {
+        let (slow, connection) = (
+            Arc::new(Slow::default()),
+            Arc::new(ConnectionState::default()),
+        );
+        let dispatcher = Dispatcher::new(slow.clone(), Arc::default());
+        let router = crate::router(dispatcher, 1, OriginCheck::Https);
         let (calls, coming) = mpsc::channel(1);
         let coming = futures::stream::unfold(coming, |mut coming| async move {
             let call: Bytes = coming.recv().await?;
             Some((Ok::<_, Infallible>(call), coming))
         });
         let mut request = http::Request::post(frames::PATH)
-            .header(CONTENT_TYPE, grpc::CONTENT)
+            .header(CONTENT_TYPE, grpc::MEDIA_TYPE)
             .body(Body::from_stream(coming))
             .unwrap();
         request.extensions_mut().insert(connection.clone());
-        let mut answers = router.oneshot(request).await.unwrap().into_body();
+        let mut responses = router.oneshot(request).await.unwrap().into_body();
         calls.send(create(1)).await.unwrap();
-        slow.begun.notified().await;
+        slow.started.notified().await;
         connection.stop.cancel();
         calls.send(create(2)).await.unwrap();
-        let (number, error) = refused(&mut answers).await;
+        let (number, error) = next_rejection(&mut responses).await;
         assert!(
             number == 2 && error.contains("NOT_READY"),
             "{number}: {error}"
         );
         slow.end.notify_one();
-        let (number, error) = refused(&mut answers).await;
+        let (number, error) = next_rejection(&mut responses).await;
         assert!(
             number == 1 && error.contains("DISK_HIGH_WATER"),
             "{number}: {error}"
         );
-        let end = answers.frame().await.unwrap().unwrap();
+        let end = responses.frame().await.unwrap().unwrap();
         assert!(end.is_trailers());
     }
 }

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use prost::Message;
 use taskstore_api::v1;
 
-use super::unknown_fields::Sent;
-use super::{Arrival, mint, place};
+use super::unknown_fields::RawTask;
+use super::{RequestContext, new_id, queue_name};
 use crate::error::ApiResult;
 use limits::*;
 use service::level;
@@ -15,34 +15,42 @@ use state::id::Name;
 use state::task::carried::{self, Carried};
 use state::validate::{Fields, REQUEST, each};
 
-pub fn create(request: v1::CreateRequest, arrival: Arrival) -> ApiResult<Request> {
+pub fn create(request: v1::CreateRequest, context: RequestContext) -> ApiResult<Request> {
     let missing = || REQUEST.invalid("task", "is required");
     let task = request.task.ok_or_else(missing)?;
-    let (namespace, queue) = place(&request.namespace, &request.queue)?;
-    let tasks = vec![new_task(REQUEST, task, arrival)?];
-    Ok(create_all(namespace, queue, tasks, arrival))
+    let (namespace, queue) = queue_name(&request.namespace, &request.queue)?;
+    let tasks = vec![new_task(REQUEST, task, context)?];
+    Ok(create_all(namespace, queue, tasks, context))
 }
 
-pub fn create_batch(request: v1::CreateBatchRequest, arrival: Arrival) -> ApiResult<Request> {
-    let (namespace, queue) = place(&request.namespace, &request.queue)?;
+pub fn create_batch(
+    request: v1::CreateBatchRequest,
+    context: RequestContext,
+) -> ApiResult<Request> {
+    let (namespace, queue) = queue_name(&request.namespace, &request.queue)?;
     let tasks = each("tasks", request.tasks, |at, task| {
-        new_task(at, task, arrival)
+        new_task(at, task, context)
     })?;
     REQUEST.fits(
         "tasks",
         tasks.iter().map(Creation::bytes).sum(),
         BATCH_BYTES_MAX,
     )?;
-    Ok(create_all(namespace, queue, tasks, arrival))
+    Ok(create_all(namespace, queue, tasks, context))
 }
 
-fn create_all(namespace: Name, queue: Name, tasks: Vec<Creation>, arrival: Arrival) -> Request {
+fn create_all(
+    namespace: Name,
+    queue: Name,
+    tasks: Vec<Creation>,
+    context: RequestContext,
+) -> Request {
     let create = CreateTasks {
         namespace,
         queue,
         tasks,
     };
-    Request::Write(create.at_level(arrival.level))
+    Request::Write(create.at_level(context.level))
 }
 
 pub fn labels(at: Fields, labels: &[String]) -> ApiResult<()> {
@@ -55,7 +63,7 @@ pub fn labels(at: Fields, labels: &[String]) -> ApiResult<()> {
 }
 
 /// Checks a new task that is within its bounds, and gives it what its caller has left out.
-pub fn new_task(at: Fields, mut task: v1::NewTask, arrival: Arrival) -> ApiResult<Creation> {
+pub fn new_task(at: Fields, mut task: v1::NewTask, context: RequestContext) -> ApiResult<Creation> {
     if task.unique_key.is_empty() && (task.unique_running || task.replace) {
         return Err(at
             .invalid("unique_key", "is required with unique_running or replace")
@@ -68,14 +76,14 @@ pub fn new_task(at: Fields, mut task: v1::NewTask, arrival: Arrival) -> ApiResul
         }
     }
     labels(at, &task.labels)?;
-    at.time_ms("start_by_ms", task.start_by_ms, arrival.now_ms)?;
+    at.time_ms("start_by_ms", task.start_by_ms, context.now_ms)?;
     if task.start_by_ms != 0 && task.start_by_ms < task.not_before_ms {
         let bound = "must not be before not_before_ms";
         return Err(at.invalid("start_by_ms", bound).into());
     }
-    let mut message = message(&task, arrival.sent.get(at.place()));
+    let mut message = message(&task, context.sent.get(at.place()));
     if task.id.is_empty() {
-        task.id = mint();
+        task.id = new_id();
         // The new id is appended to the message, since protobuf takes the last value of a field.
         let id = v1::NewTask {
             id: task.id.clone(),
@@ -84,10 +92,10 @@ pub fn new_task(at: Fields, mut task: v1::NewTask, arrival: Arrival) -> ApiResul
         message = [&message[..], &id.encode_to_vec()].concat().into();
     }
     at.new_task_id(&task.id)?;
-    at.time_ms("not_before_ms", task.not_before_ms, arrival.now_ms)?;
+    at.time_ms("not_before_ms", task.not_before_ms, context.now_ms)?;
     let mut new = Creation::of_message(task, message);
-    if arrival.level < 5 {
-        for_first_levels(&mut new, arrival.level)?;
+    if context.level < 5 {
+        downgrade(&mut new, context.level)?;
     }
     if let Some(details) = &new.extras.details {
         let whole = "labels, traceparent and tracestate together";
@@ -98,11 +106,11 @@ pub fn new_task(at: Fields, mut task: v1::NewTask, arrival: Arrival) -> ApiResul
 
 /// Returns a task's message for the log: the bytes that its caller has sent. Protobuf lets a caller repeat
 /// fields without end, or send a task in parts. Such a task is encoded anew, so that the log gets what was checked.
-fn message(task: &v1::NewTask, sent: Option<&Sent>) -> Bytes {
+fn message(task: &v1::NewTask, sent: Option<&RawTask>) -> Bytes {
     let carried = match sent {
-        None | Some(Sent::Nothing) => return task.encode_to_vec().into(),
-        Some(Sent::Parts(parts)) => Carried::of(parts),
-        Some(Sent::Whole(message)) => {
+        None | Some(RawTask::Absent) => return task.encode_to_vec().into(),
+        Some(RawTask::Parts(parts)) => Carried::of(parts),
+        Some(RawTask::Whole(message)) => {
             let carried = Carried::of(message);
             let labels: usize = task.labels.iter().map(String::len).sum();
             let counted = task.payload.len() + labels + carried.bytes().len();
@@ -118,7 +126,7 @@ fn message(task: &v1::NewTask, sent: Option<&Sent>) -> Bytes {
 }
 
 /// Fits a task to a store below level 5, whose commands have no details. Details that decide are refused.
-fn for_first_levels(new: &mut Creation, level: u32) -> ApiResult<()> {
+fn downgrade(new: &mut Creation, level: u32) -> ApiResult<()> {
     if new.task.attempts_max == 0 {
         new.task.attempts_max = level::attempts_default(level);
     }
@@ -139,7 +147,7 @@ mod tests {
     use crate::handlers::operations::Call;
     use crate::handlers::tasks::tests::fits;
 
-    const ARRIVAL: Arrival = Arrival {
+    const CONTEXT: RequestContext = RequestContext {
         now_ms: 0,
         level: 1,
         sent: &[],
@@ -150,7 +158,7 @@ mod tests {
     #[test]
     fn the_largest_batch_of_creates_fits_into_an_entry() {
         let bytes = BATCH_BYTES_MAX / BATCH_ITEMS_MAX;
-        fits(create_batch(batch(vec![7; bytes], String::new()), ARRIVAL).unwrap());
+        fits(create_batch(batch(vec![7; bytes], String::new()), CONTEXT).unwrap());
         // The number and the length of the field take five bytes.
         let mut largest = batch(Vec::new(), "s".repeat(bytes - 5));
         for task in &mut largest.tasks {
@@ -159,9 +167,9 @@ mod tests {
         let create = |batch| {
             create_batch(
                 batch,
-                Arrival {
+                RequestContext {
                     level: 5,
-                    ..ARRIVAL
+                    ..CONTEXT
                 },
             )
         };
@@ -189,15 +197,15 @@ mod tests {
                 priority.encode_to_vec().repeat(repeats),
             ];
             let message = Bytes::from(message.concat());
-            let sent = batch.tasks.iter().map(|_| Sent::Whole(message.clone()));
+            let sent = batch.tasks.iter().map(|_| RawTask::Whole(message.clone()));
             let sent = &sent.collect::<Vec<_>>();
             fits(
                 create_batch(
                     batch.clone(),
-                    Arrival {
+                    RequestContext {
                         level: 5,
                         sent,
-                        ..ARRIVAL
+                        ..CONTEXT
                     },
                 )
                 .unwrap(),
@@ -233,23 +241,23 @@ mod tests {
     }
 
     #[test]
-    fn a_store_below_level_5_takes_a_task_without_its_trace_and_refuses_one_with_labels() {
+    fn below_level_5_a_trace_is_dropped_and_labels_are_rejected() {
         let mut task = v1::NewTask {
             traceparent: "00-1-2-01".into(),
             ..v1::NewTask::default()
         };
-        let arrival = Arrival {
+        let context = RequestContext {
             level: 4,
-            ..ARRIVAL
+            ..CONTEXT
         };
-        let new = new_task(REQUEST, task.clone(), arrival).unwrap();
+        let new = new_task(REQUEST, task.clone(), context).unwrap();
         assert_eq!(new.extras, Extras::default());
         task.labels.push("customer=7".into());
-        assert!(new_task(REQUEST, task, arrival).is_err());
+        assert!(new_task(REQUEST, task, context).is_err());
     }
 
     #[test]
-    fn texts_are_bounded_in_bytes() {
+    fn string_limits_count_bytes() {
         let kind = "\u{1f980}".repeat(NEW_TASK_KIND_BYTES_MAX / 4 + 1);
         let request = v1::CreateRequest {
             namespace: "n".into(),
@@ -259,6 +267,6 @@ mod tests {
                 ..v1::NewTask::default()
             }),
         };
-        assert!(request.ask(ARRIVAL).is_err());
+        assert!(request.prepare(CONTEXT).is_err());
     }
 }

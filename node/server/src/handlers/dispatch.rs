@@ -9,12 +9,12 @@ use bytes::Bytes;
 use http::request::Parts;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::Arrival;
+use super::RequestContext;
 use super::operations::{Call, Operation};
-use super::unknown_fields::Sent;
+use super::unknown_fields::RawTask;
 use crate::auth::sigv4::Signature;
-use crate::auth::{Callers, Shown};
-use crate::error::{ApiResult, Case, Problem};
+use crate::auth::{Authenticator, Credentials};
+use crate::error::{ApiResult, Problem, Reason};
 use limits::{CALL_MS_MAX, CONNECTIONS_PASSED_ON_MAX};
 use service::clock::now_ms;
 use service::metrics::Metrics;
@@ -27,73 +27,76 @@ use state::id::Name;
 use state::task::carried::Carried;
 
 /// How long before its caller gives up a waiting request is answered, in milliseconds.
-const ANSWER_MS: u64 = 200;
+const RESPONSE_MARGIN_MS: u64 = 200;
 /// Largest request, in bytes, that can be read without holding up the other requests of its connection.
-const SHORT_BYTES: usize = 64 << 10;
+const INLINE_BYTES_MAX: usize = 64 << 10;
 /// Retry advice for a request that began before the store had rules, in milliseconds.
 const RULES_RETRY_MS: u64 = 50;
 
 #[derive(Clone)]
-pub struct Calls {
+pub struct Dispatcher {
     door: Arc<dyn Door>,
     metrics: Arc<Metrics>,
-    callers: Arc<Callers>,
+    authenticator: Arc<Authenticator>,
     /// The token and certificate of the request. A store without rules does not look.
-    shown: Option<Shown>,
+    credentials: Option<Credentials>,
 }
 
 /// When a call began and how long its caller will wait.
 #[derive(Debug, Clone, Copy)]
-pub struct Patience {
-    began: Instant,
-    asked: Option<Duration>,
+pub struct Deadline {
+    started: Instant,
+    timeout: Option<Duration>,
 }
 
-impl Patience {
-    pub fn new(asked: Option<Duration>) -> Patience {
-        Patience {
-            began: Instant::now(),
-            asked,
+impl Deadline {
+    pub fn new(timeout: Option<Duration>) -> Deadline {
+        Deadline {
+            started: Instant::now(),
+            timeout,
         }
     }
 
-    fn deadline(&self, wait_ms: u64) -> Instant {
-        let most = Duration::from_millis(wait_ms + CALL_MS_MAX);
-        self.began + self.asked.map_or(most, |asked| asked.min(most))
+    fn instant(&self, wait_ms: u64) -> Instant {
+        let max = Duration::from_millis(wait_ms + CALL_MS_MAX);
+        self.started + self.timeout.map_or(max, |timeout| timeout.min(max))
     }
 
     /// Returns the wait of a request, shortened so that time is left to answer. Tasks that are granted to a
     /// caller that is gone are released, but late.
     fn wait_ms(&self, wait_ms: u64) -> u64 {
-        let Some(asked) = self.asked else {
+        let Some(timeout) = self.timeout else {
             return wait_ms;
         };
-        wait_ms.min((asked.as_millis() as u64).saturating_sub(ANSWER_MS))
+        wait_ms.min((timeout.as_millis() as u64).saturating_sub(RESPONSE_MARGIN_MS))
     }
 }
 
-impl Calls {
-    pub fn new(door: Arc<dyn Door>, metrics: Arc<Metrics>) -> Calls {
-        Calls {
+impl Dispatcher {
+    pub fn new(door: Arc<dyn Door>, metrics: Arc<Metrics>) -> Dispatcher {
+        Dispatcher {
             door,
             metrics,
-            callers: Arc::default(),
-            shown: None,
+            authenticator: Arc::default(),
+            credentials: None,
         }
     }
 
     /// Lets these find out who calls, if the store has rules.
-    pub fn with_callers(self, callers: Arc<Callers>) -> Calls {
-        Calls { callers, ..self }
+    pub fn with_authenticator(self, authenticator: Arc<Authenticator>) -> Dispatcher {
+        Dispatcher {
+            authenticator,
+            ..self
+        }
     }
 
     /// Returns the calls of one caller.
-    pub fn of(&self, show: impl FnOnce() -> Shown) -> Cow<'_, Calls> {
+    pub fn for_client(&self, credentials: impl FnOnce() -> Credentials) -> Cow<'_, Dispatcher> {
         let rules = self.door.rules();
         match rules.is_some_and(|rules| rules.borrow().is_some()) {
             false => Cow::Borrowed(self),
-            true => Cow::Owned(Calls {
-                shown: Some(show()),
+            true => Cow::Owned(Dispatcher {
+                credentials: Some(credentials()),
                 ..self.clone()
             }),
         }
@@ -102,30 +105,37 @@ impl Calls {
     /// Rejects missing or invalid credentials. Call this before validating a request, so that an unauthenticated client
     /// gets 401 whatever it sends.
     pub fn authenticate(&self, operation: Option<&'static Operation>) -> ApiResult<()> {
-        let began = Instant::now();
+        let started = Instant::now();
         self.caller().map(drop).inspect_err(|problem| {
             if let Some(operation) = operation {
-                let reason = problem.case.reason();
+                let reason = problem.reason.as_str();
                 self.metrics
-                    .answered(&operation.name, reason, began.elapsed());
+                    .answered(&operation.name, reason, started.elapsed());
             }
         })
     }
 
     /// Like `authenticate`, but a request without a token or certificate must have an AWS signature. Returns the
     /// dispatcher for the signer.
-    pub fn signed(&self, head: &Parts, body: &ApiResult<Bytes>) -> ApiResult<Cow<'_, Calls>> {
-        let Some(Shown {
+    pub fn authenticate_signed(
+        &self,
+        head: &Parts,
+        body: &ApiResult<Bytes>,
+    ) -> ApiResult<Cow<'_, Dispatcher>> {
+        let Some(Credentials {
             token: None,
             certificate: None,
-        }) = &self.shown
+        }) = &self.credentials
         else {
             return self.authenticate(None).map(|()| Cow::Borrowed(self));
         };
-        let signature = Signature::of(&head.headers)?;
+        let signature = Signature::parse(&head.headers)?;
         let body = body.as_ref().map_err(Problem::clone)?;
-        let token = Some(self.callers.signer(&signature, head, body)?);
-        Ok(self.of(|| Shown {
+        let token = Some(
+            self.authenticator
+                .verify_signature(&signature, head, body)?,
+        );
+        Ok(self.for_client(|| Credentials {
             token,
             certificate: None,
         }))
@@ -145,8 +155,11 @@ impl Calls {
         let Some(row) = self.door.rules().and_then(|rules| rules.borrow().clone()) else {
             return Ok(None);
         };
-        let shown = self.shown.as_ref().ok_or_else(rules_are_new)?;
-        let caller = self.callers.identify(&row, shown)?;
+        let credentials = self
+            .credentials
+            .as_ref()
+            .ok_or_else(authorization_just_enabled)?;
+        let caller = self.authenticator.identify(&row, credentials)?;
         Ok(Some((row, caller)))
     }
 
@@ -172,17 +185,17 @@ impl Calls {
         &self,
         operation: &'static Operation,
         request: Bytes,
-        patience: Patience,
+        deadline: Deadline,
     ) -> ApiResult<Vec<u8>> {
-        if !operation.is_read() && request.len() <= SHORT_BYTES {
-            return (operation.serve)(self, request, patience).await;
+        if !operation.is_read() && request.len() <= INLINE_BYTES_MAX {
+            return (operation.serve)(self, request, deadline).await;
         }
-        let calls = self.clone();
-        let call = async move { (operation.serve)(&calls, request, patience).await };
+        let dispatcher = self.clone();
+        let call = async move { (operation.serve)(&dispatcher, request, deadline).await };
         let served = AbortOnDropHandle::new(tokio::spawn(call)).await;
         served.unwrap_or_else(|_| {
             Err(Problem::new(
-                Case::Internal,
+                Reason::Internal,
                 "the request handler was aborted",
             ))
         })
@@ -192,63 +205,63 @@ impl Calls {
     pub async fn call<Q: Call>(
         &self,
         request: Q,
-        sent: &[Sent],
-        patience: Patience,
-    ) -> ApiResult<(Q::Answer, Vec<Carried>)> {
-        let arrival = Arrival {
+        sent: &[RawTask],
+        deadline: Deadline,
+    ) -> ApiResult<(Q::Response, Vec<Carried>)> {
+        let context = RequestContext {
             now_ms: now_ms(),
             level: self.door.feature_level(),
             sent,
         };
-        let answered = match request.ask(arrival) {
-            Ok((request, answer)) => {
-                let passed = self.pass(Q::RIGHT, patience, request);
-                passed.await.and_then(|response| {
+        let result = match request.prepare(context) {
+            Ok((request, convert)) => {
+                let dispatched = self.dispatch(Q::RIGHT, deadline, request);
+                dispatched.await.and_then(|response| {
                     let carried = response.carried();
-                    Ok((answer(response)?, carried))
+                    Ok((convert(response)?, carried))
                 })
             }
             Err(problem) => Err(problem),
         };
-        let code = answered
+        let code = result
             .as_ref()
-            .map_or_else(|problem| problem.case.reason(), |_| "OK");
+            .map_or_else(|problem| problem.reason.as_str(), |_| "OK");
         self.metrics
-            .answered(&Q::operation().name, code, patience.began.elapsed());
-        answered
+            .answered(&Q::operation().name, code, deadline.started.elapsed());
+        result
     }
 
     /// Passes a request to the service, if its caller may make it.
-    async fn pass(
+    async fn dispatch(
         &self,
         right: Right,
-        patience: Patience,
+        deadline: Deadline,
         mut request: Request,
     ) -> ApiResult<Response> {
         let wait_ms = request.wait_ms().map_or(0, |wait_ms| {
-            *wait_ms = patience.wait_ms(*wait_ms);
+            *wait_ms = deadline.wait_ms(*wait_ms);
             *wait_ms
         });
-        let deadline = patience.deadline(wait_ms);
+        let deadline = deadline.instant(wait_ms);
         match self.door.rules() {
-            Some(rules) if self.shown.is_some() || waits_for_a_change(&request, wait_ms) => {
-                let guarded = self.guarded(rules.clone(), right, request, deadline);
-                Box::pin(guarded).await
+            Some(rules) if self.credentials.is_some() || must_watch_rules(&request, wait_ms) => {
+                let call = self.dispatch_authorized(rules.clone(), right, request, deadline);
+                Box::pin(call).await
             }
-            Some(rules) if rules.borrow().is_some() => Err(rules_are_new()),
+            Some(rules) if rules.borrow().is_some() => Err(authorization_just_enabled()),
             _ => Ok(self.door.call(request, deadline).await?),
         }
     }
 
     /// Lets the rules decide. A request that waits is made anew when they change, so it ends if its right is gone.
-    async fn guarded(
+    async fn dispatch_authorized(
         &self,
         mut rules: Rules,
         right: Right,
         mut request: Request,
         deadline: Instant,
     ) -> ApiResult<Response> {
-        let began = Instant::now();
+        let started = Instant::now();
         let wait_ms = request.wait_ms().map_or(0, |wait_ms| *wait_ms);
         let namespace = match &request {
             Request::WriteRecords { write, .. } => Some(write.namespace.clone()),
@@ -256,29 +269,31 @@ impl Calls {
         };
         loop {
             let row = rules.borrow_and_update().clone();
-            let of = match (&row, &self.shown) {
+            let identity = match (&row, &self.credentials) {
                 (None, _) => None,
-                (Some(_), None) => return Err(rules_are_new()),
-                (Some(row), Some(shown)) => Some((row, self.callers.identify(row, shown)?)),
+                (Some(_), None) => return Err(authorization_just_enabled()),
+                (Some(row), Some(credentials)) => {
+                    Some((row, self.authenticator.identify(row, credentials)?))
+                }
             };
-            let again = (wait_ms > 0).then(|| request.clone());
-            let asked = match &of {
+            let retry = (wait_ms > 0).then(|| request.clone());
+            let admitted = match &identity {
                 None => request,
                 Some((row, caller)) => rights::admit(&row.access, caller, right, request)
                     .map_err(Rejection::NotAllowed)?,
             };
-            let answer = self.door.call(asked, deadline);
-            let Some(mut again) = again else {
-                return Ok(seen(answer.await?, namespace.as_ref(), of));
+            let call = self.door.call(admitted, deadline);
+            let Some(mut retry) = retry else {
+                return Ok(redact_unreadable(call.await?, namespace.as_ref(), identity));
             };
             tokio::select! {
                 biased;
-                answer = answer => return Ok(seen(answer?, namespace.as_ref(), of)),
+                response = call => return Ok(redact_unreadable(response?, namespace.as_ref(), identity)),
                 Ok(()) = rules.changed() => {
-                    if let Some(left_ms) = again.wait_ms() {
-                        *left_ms = wait_ms.saturating_sub(began.elapsed().as_millis() as u64);
+                    if let Some(left_ms) = retry.wait_ms() {
+                        *left_ms = wait_ms.saturating_sub(started.elapsed().as_millis() as u64);
                     }
-                    request = again;
+                    request = retry;
                 }
             }
         }
@@ -287,27 +302,27 @@ impl Calls {
 
 /// Returns whether a request may wait for long on a store without rules. Claims are the busiest ones that wait, so the
 /// client port itself ends them when the first rules come.
-fn waits_for_a_change(request: &Request, wait_ms: u64) -> bool {
+fn must_watch_rules(request: &Request, wait_ms: u64) -> bool {
     wait_ms > 0 && !matches!(request, Request::Claim { .. })
 }
 
-/// Returns the error for a request that began before the store had rules, so that nobody has asked who calls.
-fn rules_are_new() -> Problem {
+/// Returns the error for a request that began before the store had rules, so that nobody has admitted who calls.
+fn authorization_just_enabled() -> Problem {
     let detail = "authorization was just enabled; retry the request";
-    Problem::new(Case::NotReady, detail).retry_after_ms(RULES_RETRY_MS)
+    Problem::new(Reason::NotReady, detail).retry_after_ms(RULES_RETRY_MS)
 }
 
 /// Leaves out the values that stand in the way of a write and that its caller may not read.
-fn seen(
+fn redact_unreadable(
     mut response: Response,
     namespace: Option<&Name>,
-    of: Option<(&Arc<AccessRow>, Caller)>,
+    identity: Option<(&Arc<AccessRow>, Caller)>,
 ) -> Response {
     if let (
         Response::Outcome(Outcome::Written(Ok(written))),
         Some(namespace),
         Some((row, caller)),
-    ) = (&mut response, namespace, of)
+    ) = (&mut response, namespace, identity)
     {
         for record in &mut written.found {
             let scope = Scope::Record(namespace.clone(), record.key.clone());

@@ -14,7 +14,7 @@ mod unknown_fields;
 
 use uuid::Uuid;
 
-use self::unknown_fields::Sent;
+use self::unknown_fields::RawTask;
 use crate::error::ApiResult;
 use limits::PAGE_SIZE_DEFAULT;
 use service::request::{Here, Request};
@@ -22,7 +22,7 @@ use state::id::Name;
 use state::validate::REQUEST;
 
 /// Adds to a read how its caller wants it to be answered.
-pub fn read(read: Request, min_revision: Option<u64>, wait_ms: u64) -> Request {
+fn local_read(read: Request, min_revision: Option<u64>, wait_ms: u64) -> Request {
     if min_revision.is_none() && wait_ms == 0 {
         return read;
     }
@@ -33,35 +33,35 @@ pub fn read(read: Request, min_revision: Option<u64>, wait_ms: u64) -> Request {
     })
 }
 
-pub fn page_size(asked: u32) -> u32 {
-    or_default(asked, PAGE_SIZE_DEFAULT as u32)
+fn page_size(requested: u32) -> u32 {
+    or_default(requested, PAGE_SIZE_DEFAULT as u32)
 }
 
 /// The moment at which a request arrived.
 #[derive(Debug, Clone, Copy)]
-pub struct Arrival<'a> {
+pub struct RequestContext<'a> {
     pub now_ms: u64,
     /// The feature level of the store, which decides between old and new defaults.
     pub level: u32,
     /// The new tasks as they were encoded, by their place in the list of the request. Requests that the member makes
     /// itself have none.
-    pub sent: &'a [Sent],
+    pub sent: &'a [RawTask],
 }
 
-pub fn place(namespace: &str, queue: &str) -> ApiResult<(Name, Name)> {
+pub(crate) fn queue_name(namespace: &str, queue: &str) -> ApiResult<(Name, Name)> {
     Ok((
         REQUEST.name("namespace", namespace)?,
         REQUEST.name("queue", queue)?,
     ))
 }
 
-pub fn mint() -> String {
+pub fn new_id() -> String {
     Uuid::now_v7().to_string()
 }
 
 /// Returns the id that a caller has given, or a new one.
-pub fn or_minted(id: String) -> String {
-    if id.is_empty() { mint() } else { id }
+fn or_new_id(id: String) -> String {
+    if id.is_empty() { new_id() } else { id }
 }
 
 fn or_default<T: Default + PartialEq>(value: T, default: T) -> T {

@@ -14,13 +14,13 @@ use prost::{Message as _, Name};
 use taskstore_api::{frames, v1};
 
 use super::create;
-use super::dispatch::{Calls, Patience};
+use super::dispatch::{Deadline, Dispatcher};
 use super::queues;
 use super::records::{self, single};
 use super::responses;
 use super::schedules;
 use super::unknown_fields;
-use super::{Arrival, read, tasks};
+use super::{RequestContext, local_read, tasks};
 use crate::error::{ApiResult, Problem};
 use crate::protocol::{self, Kind};
 use service::request::{Request, Response};
@@ -34,9 +34,9 @@ use state::validate::{Bounded, REQUEST};
 /// instead.
 macro_rules! operations {
     ($(
-        $request:ident -> $answer:ident, $right:ident,
+        $request:ident -> $response:ident, $right:ident,
         $($http:ident $path:literal $(with $body:ident)?),+
-        => |$asked:ident, $arrival:tt| $ask:expr;
+        => |$input:ident, $context:tt| $prepare:expr;
     )+) => {
         /// All rows.
         pub fn all() -> impl Iterator<Item = &'static Operation> {
@@ -44,11 +44,11 @@ macro_rules! operations {
         }
 
         $(impl Call for v1::$request {
-            type Answer = v1::$answer;
+            type Response = v1::$response;
             const RIGHT: Right = Right::$right;
 
             fn operation() -> &'static Operation {
-                static ROW: LazyLock<Operation> = LazyLock::new(|| {
+                static OPERATION: LazyLock<Operation> = LazyLock::new(|| {
                     let routes = vec![$(Route {
                         method: Method::$http,
                         path: $path,
@@ -56,13 +56,13 @@ macro_rules! operations {
                     }),+];
                     Operation::new::<v1::$request>(routes)
                 });
-                &ROW
+                &OPERATION
             }
 
-            fn ask(self, $arrival: Arrival) -> Asked<impl Reply<v1::$answer>> {
+            fn prepare(self, $context: RequestContext) -> Prepared<impl MapResponse<v1::$response>> {
                 self.check(REQUEST)?;
-                let $asked = self;
-                Ok($ask)
+                let $input = self;
+                Ok($prepare)
             }
         })+
     };
@@ -71,10 +71,10 @@ macro_rules! operations {
 operations! {
     CreateRequest -> CreateResponse, Create,
         POST "/v1/namespaces/{namespace}/queues/{queue}/tasks" with task
-        => |request, arrival| (create::create(request, arrival)?, responses::create);
+        => |request, context| (create::create(request, context)?, responses::create);
     CreateBatchRequest -> CreateBatchResponse, Create,
         POST "/v1/namespaces/{namespace}/queues/{queue}/tasks:batch"
-        => |request, arrival| (create::create_batch(request, arrival)?, responses::create_batch);
+        => |request, context| (create::create_batch(request, context)?, responses::create_batch);
     ClaimRequest -> ClaimResponse, Work,
         POST "/v1/namespaces/{namespace}/tasks:claim",
         POST "/v1/namespaces/{namespace}/queues/{queues}/tasks:claim"
@@ -116,7 +116,7 @@ operations! {
             let min_revision = request.min_revision;
             let list = tasks::list(request)?;
             let query = Request::List(list.clone());
-            (read(query, min_revision, 0), move |response| responses::list(response, &list))
+            (local_read(query, min_revision, 0), move |response| responses::list(response, &list))
         };
     QueueStatsRequest -> QueueStatsResponse, Read,
         GET "/v1/namespaces/{namespace}/queues/{queue}/stats"
@@ -155,7 +155,7 @@ operations! {
         => |request, _| records::list(request)?;
     WriteRequest -> WriteResponse, Write,
         POST "/v1/namespaces/{namespace}/records:write"
-        => |request, arrival| (records::write(request, arrival)?, records::written);
+        => |request, context| (records::write(request, context)?, records::written);
     ChangesRequest -> ChangesResponse, Read,
         GET "/v1/namespaces/{namespace}/records:changes",
         POST "/v1/namespaces/{namespace}/records:changes"
@@ -165,7 +165,7 @@ operations! {
         => |request, _| schedules::get(request)?;
     SetScheduleRequest -> Schedule, Manage,
         PUT "/v1/namespaces/{namespace}/schedules/{name}"
-        => |request, arrival| schedules::set(request, arrival)?;
+        => |request, context| schedules::set(request, context)?;
     DeleteScheduleRequest -> DeleteScheduleResponse, Manage,
         DELETE "/v1/namespaces/{namespace}/schedules/{name}"
         => |request, _| schedules::delete(request)?;
@@ -194,16 +194,16 @@ operations! {
 }
 
 /// A request for the service, with the function that turns the service's response into the answer.
-pub type Asked<F> = Result<(Request, F), Problem>;
+pub type Prepared<F> = ApiResult<(Request, F)>;
 
 /// Turns the service's response into the answer `A`.
-pub trait Reply<A>: FnOnce(Response) -> ApiResult<A> + Send {}
+pub trait MapResponse<A>: FnOnce(Response) -> ApiResult<A> + Send {}
 
-impl<A, F: FnOnce(Response) -> ApiResult<A> + Send> Reply<A> for F {}
+impl<A, F: FnOnce(Response) -> ApiResult<A> + Send> MapResponse<A> for F {}
 
 /// A request of the protocol.
 pub trait Call: prost::Message + Name + Default + 'static {
-    type Answer: prost::Message + Name;
+    type Response: prost::Message + Name;
     /// The right that a caller needs on the queue or record, if the store has rules. `service/rights.rs` says where a
     /// part of a request needs another right.
     const RIGHT: Right;
@@ -211,7 +211,7 @@ pub trait Call: prost::Message + Name + Default + 'static {
     /// Returns the row of the table.
     fn operation() -> &'static Operation;
 
-    fn ask(self, arrival: Arrival) -> Asked<impl Reply<Self::Answer>>;
+    fn prepare(self, context: RequestContext) -> Prepared<impl MapResponse<Self::Response>>;
 }
 
 pub struct Operation {
@@ -220,7 +220,7 @@ pub struct Operation {
     /// `None` for an operation that only HTTP has.
     pub grpc: Option<&'static protocol::Method>,
     pub request: &'static protocol::Message,
-    pub answer: &'static protocol::Message,
+    pub response: &'static protocol::Message,
     pub routes: Vec<Route>,
     /// Makes the call with an encoded request, and encodes the answer.
     pub serve: Serve,
@@ -253,7 +253,7 @@ impl Route {
     }
 }
 
-type Serve = for<'a> fn(&'a Calls, Bytes, Patience) -> BoxFuture<'a, Result<Vec<u8>, Problem>>;
+type Serve = for<'a> fn(&'a Dispatcher, Bytes, Deadline) -> BoxFuture<'a, ApiResult<Vec<u8>>>;
 
 impl Operation {
     fn new<Q: Call>(routes: Vec<Route>) -> Operation {
@@ -261,14 +261,14 @@ impl Operation {
             name: snake_case(Q::NAME.trim_end_matches("Request")),
             grpc: protocol::method(Q::NAME),
             request: protocol::message(Q::NAME),
-            answer: protocol::message(<Q::Answer as Name>::NAME),
+            response: protocol::message(<Q::Response as Name>::NAME),
             routes,
             serve: serve::<Q>,
         }
     }
 
     /// Finds the operation of a gRPC path.
-    pub fn of_grpc(path: &str) -> Option<&'static Operation> {
+    pub fn by_grpc_path(path: &str) -> Option<&'static Operation> {
         static BY_PATH: LazyLock<HashMap<&str, &Operation>> = LazyLock::new(|| {
             let paths = all().filter_map(|operation| Some((operation.grpc?.path, operation)));
             paths.collect()
@@ -288,30 +288,30 @@ impl Operation {
     }
 
     /// Returns whether the operation changes one thing and has an answer of a few bytes.
-    pub fn is_brief(&self) -> bool {
-        let is_short = |field: &protocol::Field| {
-            let is_long = matches!(field.kind, Kind::Bytes { .. } | Kind::Message(_));
-            !field.is_list && !is_long
+    pub fn has_small_response(&self) -> bool {
+        let is_small = |field: &protocol::Field| {
+            let is_large = matches!(field.kind, Kind::Bytes { .. } | Kind::Message(_));
+            !field.is_list && !is_large
         };
-        !self.is_read() && self.answer.fields.iter().all(is_short)
+        !self.is_read() && self.response.fields.iter().all(is_small)
     }
 }
 
 fn serve<Q: Call>(
-    calls: &Calls,
+    dispatcher: &Dispatcher,
     request: Bytes,
-    patience: Patience,
-) -> BoxFuture<'_, Result<Vec<u8>, Problem>> {
+    deadline: Deadline,
+) -> BoxFuture<'_, ApiResult<Vec<u8>>> {
     Box::pin(async move {
         let decoded = frames::decode::<Q>(request.clone())
             .map_err(|malformed| Problem::field("message", format!("is malformed: {malformed}")))?;
         let operation = Q::operation();
-        let sent = unknown_fields::read(operation.request, &request)?;
+        let sent = unknown_fields::scan_request(operation.request, &request)?;
         drop(request);
-        let (answer, carried) = calls.call(decoded, &sent, patience).await?;
-        Ok(unknown_fields::write(
-            operation.answer,
-            answer.encode_to_vec(),
+        let (response, carried) = dispatcher.call(decoded, &sent, deadline).await?;
+        Ok(unknown_fields::restore_carried(
+            operation.response,
+            response.encode_to_vec(),
             &carried,
         ))
     })
@@ -333,26 +333,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_says_what_else_is_known_of_an_operation() {
+    fn operations_are_classified_from_their_definitions() {
         let of = |holds: fn(&Operation) -> bool| {
             let names = all().filter(|row| holds(row)).map(|row| row.name.as_str());
             names.collect::<Vec<_>>()
         };
         assert!(of(Operation::is_read).starts_with(&["get", "list", "queue_stats"]));
-        let brief = of(Operation::is_brief);
+        let brief = of(Operation::has_small_response);
         assert!(brief.starts_with(&["create", "extend", "complete", "fail", "release"]));
         assert!(!brief.contains(&"claim") && !brief.contains(&"settle_batch"));
         assert!(brief.contains(&"put_record") && brief.contains(&"acquire_record"));
         let reads = of(Operation::is_read);
         assert!(reads.contains(&"get_records") && reads.contains(&"changes"));
         assert!(!reads.contains(&"write"));
-        let batch = Operation::of_grpc("/taskstore.v1.Tasks/CreateBatch").unwrap();
+        let batch = Operation::by_grpc_path("/taskstore.v1.Tasks/CreateBatch").unwrap();
         assert_eq!(batch.name, "create_batch");
     }
     #[test]
-    fn each_method_of_grpc_has_a_row() {
+    fn every_grpc_method_has_an_operation() {
         for method in protocol::all_methods() {
-            assert!(Operation::of_grpc(method.path).is_some(), "{}", method.path);
+            assert!(
+                Operation::by_grpc_path(method.path).is_some(),
+                "{}",
+                method.path
+            );
         }
     }
 }

@@ -3,7 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
-use crate::error::{Case, Problem};
+use crate::error::{ApiResult, Problem, Reason};
 use limits::KEY_BYTES_MAX;
 use service::request::{List, ListRecords};
 use state::id::{Key, Name};
@@ -11,39 +11,41 @@ use state::task::queues::{QueueFilter, QueuePlace};
 
 const VERSION: u8 = 1;
 /// The bytes of a checksum. A token has its version, a position and a checksum.
-const CHECK_BYTES: usize = 8;
+const CHECKSUM_BYTES: usize = 8;
 
 /// Returns the token that continues `list` after `after_seq`.
-pub fn write(after_seq: u64, list: &List) -> String {
-    seal(&after_seq.to_be_bytes(), of_list(list))
+pub fn encode_tasks(after_seq: u64, list: &List) -> String {
+    encode(&after_seq.to_be_bytes(), tasks_scope(list))
 }
 
-pub fn read(token: &str, list: &List) -> Result<u64, Problem> {
-    let position = open(token, of_list(list)).and_then(|position| position.try_into().ok());
-    let position = position.ok_or_else(|| refused("queue and states"))?;
+pub fn decode_tasks(token: &str, list: &List) -> ApiResult<u64> {
+    let position = decode(token, tasks_scope(list)).and_then(|position| position.try_into().ok());
+    let position = position.ok_or_else(|| invalid("queue and states"))?;
     Ok(u64::from_be_bytes(position))
 }
 
 /// Returns the token that continues a list of records after `key`.
-pub fn write_key(key: &Key, list: &ListRecords) -> String {
-    seal(key.as_str().as_bytes(), of_records(list))
+pub fn encode_records(key: &Key, list: &ListRecords) -> String {
+    encode(key.as_str().as_bytes(), records_scope(list))
 }
 
-pub fn read_key(token: &str, list: &ListRecords) -> Result<Key, Problem> {
-    let position = open(token, of_records(list)).and_then(|bytes| String::from_utf8(bytes).ok());
+pub fn decode_records(token: &str, list: &ListRecords) -> ApiResult<Key> {
+    let position =
+        decode(token, records_scope(list)).and_then(|bytes| String::from_utf8(bytes).ok());
     let key = position.and_then(|key| Key::parse(&key).ok());
-    key.ok_or_else(|| refused("prefix and order"))
+    key.ok_or_else(|| invalid("prefix and order"))
 }
 
-/// Returns the token that continues a list of queues at `place`.
-pub fn write_place(place: &QueuePlace, filter: &QueueFilter) -> String {
-    let position = format!("{}/{}", place.namespace, place.queue);
-    seal(position.as_bytes(), of_queues(filter))
+/// Returns the token that continues a list of queues at `next`.
+pub fn encode_queues(next: &QueuePlace, filter: &QueueFilter) -> String {
+    let position = format!("{}/{}", next.namespace, next.queue);
+    encode(position.as_bytes(), queues_scope(filter))
 }
 
-pub fn read_place(token: &str, filter: &QueueFilter) -> Result<QueuePlace, Problem> {
-    let position = open(token, of_queues(filter)).and_then(|bytes| String::from_utf8(bytes).ok());
-    let position = position.ok_or_else(|| refused("namespace and prefix"))?;
+pub fn decode_queues(token: &str, filter: &QueueFilter) -> ApiResult<QueuePlace> {
+    let position =
+        decode(token, queues_scope(filter)).and_then(|bytes| String::from_utf8(bytes).ok());
+    let position = position.ok_or_else(|| invalid("namespace and prefix"))?;
     let (namespace, queue) = position.split_once('/').unwrap_or((&position, ""));
     Ok(QueuePlace {
         namespace: namespace.to_owned(),
@@ -52,39 +54,39 @@ pub fn read_place(token: &str, filter: &QueueFilter) -> Result<QueuePlace, Probl
 }
 
 /// Returns the token that continues a list of schedules at `name`.
-pub fn write_name(name: &Name, namespace: &Name) -> String {
-    seal(name.as_str().as_bytes(), of_schedules(namespace))
+pub fn encode_schedules(name: &Name, namespace: &Name) -> String {
+    encode(name.as_str().as_bytes(), schedules_scope(namespace))
 }
 
-pub fn read_name(token: &str, namespace: &Name) -> Result<String, Problem> {
-    let position = open(token, of_schedules(namespace));
+pub fn decode_schedules(token: &str, namespace: &Name) -> ApiResult<String> {
+    let position = decode(token, schedules_scope(namespace));
     let name = position.and_then(|bytes| String::from_utf8(bytes).ok());
-    name.ok_or_else(|| refused("namespace"))
+    name.ok_or_else(|| invalid("namespace"))
 }
 
-fn refused(same: &str) -> Problem {
+fn invalid(same: &str) -> Problem {
     let detail = format!("invalid page_token: it must come from a request with the same {same}");
-    Problem::new(Case::PageTokenInvalid, detail)
+    Problem::new(Reason::PageTokenInvalid, detail)
 }
 
-fn seal(position: &[u8], of: Vec<u8>) -> String {
-    let token = [&[VERSION][..], position, &check(position, &of)].concat();
+fn encode(position: &[u8], scope: Vec<u8>) -> String {
+    let token = [&[VERSION][..], position, &checksum(position, &scope)].concat();
     URL_SAFE_NO_PAD.encode(token)
 }
 
 /// Returns the position in a token, if the token is one of this list.
-fn open(token: &str, of: Vec<u8>) -> Option<Vec<u8>> {
+fn decode(token: &str, scope: Vec<u8>) -> Option<Vec<u8>> {
     // Longer tokens are not worth decoding: the longest position is a key.
     let token = Some(token).filter(|token| token.len() <= 2 * KEY_BYTES_MAX)?;
     let bytes = URL_SAFE_NO_PAD.decode(token).ok()?;
     let (version, rest) = bytes.split_first()?;
-    let (position, found) = rest.split_last_chunk::<CHECK_BYTES>()?;
-    (*version == VERSION && *found == check(position, &of)).then(|| position.to_vec())
+    let (position, found) = rest.split_last_chunk::<CHECKSUM_BYTES>()?;
+    (*version == VERSION && *found == checksum(position, &scope)).then(|| position.to_vec())
 }
 
-fn check(position: &[u8], of: &[u8]) -> [u8; CHECK_BYTES] {
+fn checksum(position: &[u8], scope: &[u8]) -> [u8; CHECKSUM_BYTES] {
     let mut hasher = blake3::Hasher::new();
-    hasher.update(position).update(of);
+    hasher.update(position).update(scope);
     *hasher
         .finalize()
         .as_bytes()
@@ -92,13 +94,13 @@ fn check(position: &[u8], of: &[u8]) -> [u8; CHECK_BYTES] {
         .expect("a BLAKE3 hash has 32 bytes")
 }
 
-fn of_list(list: &List) -> Vec<u8> {
+fn tasks_scope(list: &List) -> Vec<u8> {
     let names = [list.namespace.as_str(), "\0", list.queue.as_str(), "\0"];
     let states = list.selection.states.iter().map(|state| *state as u8);
     names.concat().bytes().chain(states).collect()
 }
 
-fn of_records(list: &ListRecords) -> Vec<u8> {
+fn records_scope(list: &ListRecords) -> Vec<u8> {
     let order = if list.descending { "down" } else { "up" };
     let namespace = list.namespace.as_str();
     ["records\0", namespace, "\0", &list.prefix, "\0", order]
@@ -106,14 +108,14 @@ fn of_records(list: &ListRecords) -> Vec<u8> {
         .into()
 }
 
-fn of_queues(filter: &QueueFilter) -> Vec<u8> {
+fn queues_scope(filter: &QueueFilter) -> Vec<u8> {
     let namespace = filter.namespace.as_ref().map_or("", |name| name.as_str());
     ["queues\0", namespace, "\0", &filter.prefix]
         .concat()
         .into()
 }
 
-fn of_schedules(namespace: &Name) -> Vec<u8> {
+fn schedules_scope(namespace: &Name) -> Vec<u8> {
     ["schedules\0", namespace.as_str()].concat().into()
 }
 
@@ -134,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_for_records_continues_its_own_list_only() {
+    fn a_record_token_is_valid_only_for_its_query() {
         let list = |prefix: &str, descending| ListRecords {
             namespace: Name::parse("n").unwrap(),
             prefix: prefix.into(),
@@ -143,52 +145,52 @@ mod tests {
             after: None,
         };
         let (mine, key) = (list("a", false), Key::parse("a/é").unwrap());
-        let token = write_key(&key, &mine);
-        assert_eq!(read_key(&token, &mine), Ok(key));
-        assert!(read_key(&token, &list("b", false)).is_err());
-        assert!(read_key(&token, &list("a", true)).is_err());
+        let token = encode_records(&key, &mine);
+        assert_eq!(decode_records(&token, &mine), Ok(key));
+        assert!(decode_records(&token, &list("b", false)).is_err());
+        assert!(decode_records(&token, &list("a", true)).is_err());
         for broken in ["", "?", "Ag", &token[1..], &"A".repeat(1 << 20)] {
-            assert!(read_key(broken, &mine).is_err());
+            assert!(decode_records(broken, &mine).is_err());
         }
     }
 
     #[test]
-    fn a_token_continues_its_own_list_only() {
+    fn a_task_token_is_valid_only_for_its_query() {
         let mine = list("q", vec![TaskState::Running]);
-        let token = write(42, &mine);
-        assert_eq!(read(&token, &mine), Ok(42));
+        let token = encode_tasks(42, &mine);
+        assert_eq!(decode_tasks(&token, &mine), Ok(42));
         for other in [list("r", vec![TaskState::Running]), list("q", vec![])] {
             assert_eq!(
-                read(&token, &other).unwrap_err().case,
-                Case::PageTokenInvalid
+                decode_tasks(&token, &other).unwrap_err().reason,
+                Reason::PageTokenInvalid
             );
         }
         for broken in ["", "?", "AAAA", &token[1..], &format!("{token}A")] {
             assert_eq!(
-                read(broken, &mine).unwrap_err().case,
-                Case::PageTokenInvalid,
+                decode_tasks(broken, &mine).unwrap_err().reason,
+                Reason::PageTokenInvalid,
                 "{broken}"
             );
         }
     }
 
     #[test]
-    fn a_token_of_queues_continues_the_same_list_of_queues_only() {
+    fn a_queue_token_is_valid_only_for_its_query() {
         let filter = |namespace: Option<&str>, prefix: &str| QueueFilter {
             namespace: namespace.map(|name| Name::parse(name).unwrap()),
             prefix: prefix.into(),
         };
-        let place = QueuePlace {
+        let next = QueuePlace {
             namespace: "shop".into(),
             queue: "mail".into(),
         };
         let mine = filter(None, "ma");
-        let token = write_place(&place, &mine);
-        assert_eq!(read_place(&token, &mine), Ok(place));
+        let token = encode_queues(&next, &mine);
+        assert_eq!(decode_queues(&token, &mine), Ok(next));
         let others = [filter(Some("shop"), "ma"), filter(None, "m")];
         for other in others {
-            assert!(read_place(&token, &other).is_err(), "{other:?}");
+            assert!(decode_queues(&token, &other).is_err(), "{other:?}");
         }
-        assert!(read_place(&write(42, &list("q", vec![])), &mine).is_err());
+        assert!(decode_queues(&encode_tasks(42, &list("q", vec![])), &mine).is_err());
     }
 }

@@ -2,8 +2,8 @@
 
 use taskstore_api::v1;
 
-use super::place;
-use super::responses::fitting;
+use super::queue_name;
+use super::responses::expect_response;
 use crate::error::ApiResult;
 use limits::FINISHED_AGE_MS_MIN;
 use service::request::{Request, Response};
@@ -12,7 +12,7 @@ use state::encoded::Encoded;
 use state::validate::REQUEST;
 
 pub fn get(request: &v1::GetQueueRequest) -> ApiResult<Request> {
-    let (namespace, queue) = place(&request.namespace, &request.queue)?;
+    let (namespace, queue) = queue_name(&request.namespace, &request.queue)?;
     Ok(Request::GetQueue { namespace, queue })
 }
 
@@ -28,7 +28,7 @@ pub fn pause(namespace: &str, queue: &str, paused: bool) -> ApiResult<Request> {
 }
 
 pub fn delete(request: &v1::DeleteQueueRequest) -> ApiResult<Request> {
-    let (namespace, queue) = place(&request.namespace, &request.queue)?;
+    let (namespace, queue) = queue_name(&request.namespace, &request.queue)?;
     Ok(Request::DeleteQueue {
         namespace,
         queue,
@@ -37,7 +37,7 @@ pub fn delete(request: &v1::DeleteQueueRequest) -> ApiResult<Request> {
 }
 
 fn change(namespace: &str, queue: &str, change: RulesChange) -> ApiResult<Request> {
-    let (namespace, queue) = place(namespace, queue)?;
+    let (namespace, queue) = queue_name(namespace, queue)?;
     Ok(Request::Write(Command::SetRules(SetRules {
         namespace,
         queue,
@@ -66,7 +66,7 @@ fn check(rules: &v1::QueueRules) -> ApiResult<()> {
 }
 
 pub fn queue(response: Response) -> ApiResult<v1::Queue> {
-    fitting!(response,
+    expect_response!(response,
         Response::Queue(Encoded(queue)) => queue,
         Response::Outcome(Outcome::Queue(result)) => result?.0,
     )

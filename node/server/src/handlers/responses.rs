@@ -5,27 +5,27 @@ use std::fmt;
 use taskstore_api::v1;
 
 use super::page_token;
-use crate::error::{ApiResult, Case, Problem};
+use crate::error::{ApiResult, Problem, Reason};
 use service::request::{List, MemberView, Response};
 use state::command::{Created, Outcome, Rejection, Settled};
 use state::encoded::Encoded;
 use state::task::queues::QueueFilter;
 
 /// Takes out of a response what answers the request.
-macro_rules! fitting {
+macro_rules! expect_response {
     ($response:expr, $($part:pat => $taken:expr),+ $(,)?) => {
         match $response {
             $($part => Ok($taken),)+
-            other => Err($crate::handlers::responses::misfit(&other)),
+            other => Err($crate::handlers::responses::unexpected(&other)),
         }
     };
 }
-pub(crate) use fitting;
+pub(crate) use expect_response;
 
 /// Logs and returns the error for an answer that does not fit the request.
-pub fn misfit(answer: &impl fmt::Debug) -> Problem {
-    tracing::error!(?answer, "unexpected response from the service");
-    Problem::new(Case::Internal, "unexpected response from the service")
+pub fn unexpected(response: &impl fmt::Debug) -> Problem {
+    tracing::error!(?response, "unexpected response from the service");
+    Problem::new(Reason::Internal, "unexpected response from the service")
 }
 
 fn one<T>(results: Vec<T>) -> ApiResult<T> {
@@ -33,7 +33,7 @@ fn one<T>(results: Vec<T>) -> ApiResult<T> {
     match (results.next(), results.next()) {
         (Some(result), None) => Ok(result),
         _ => Err(Problem::new(
-            Case::Internal,
+            Reason::Internal,
             "unexpected number of results from the service",
         )),
     }
@@ -48,7 +48,7 @@ fn create_response(created: Created) -> v1::CreateResponse {
 }
 
 fn created(response: Response) -> ApiResult<Vec<Result<Created, Rejection>>> {
-    fitting!(response, Response::Outcome(Outcome::Created(results)) => results)
+    expect_response!(response, Response::Outcome(Outcome::Created(results)) => results)
 }
 
 pub fn create(response: Response) -> ApiResult<v1::CreateResponse> {
@@ -79,16 +79,16 @@ fn settle_response(settled: Settled) -> v1::SettleResponse {
 /// Answers with the state of a task, or with the end of the lease on a record.
 pub fn settle(response: Response) -> ApiResult<v1::SettleResponse> {
     use v1::settle_result::Result as Item;
-    fitting!(one_change(response)?, Item::Settled(settled) => settled)
+    expect_response!(one_change(response)?, Item::Settled(settled) => settled)
 }
 
 pub fn extend(response: Response) -> ApiResult<v1::ExtendResponse> {
     use v1::settle_result::Result as Item;
-    fitting!(one_change(response)?, Item::Extended(extended) => extended)
+    expect_response!(one_change(response)?, Item::Extended(extended) => extended)
 }
 
 fn one_change(response: Response) -> ApiResult<v1::settle_result::Result> {
-    changed(fitting!(response,
+    changed(expect_response!(response,
         Response::Outcomes(outcomes) => one(outcomes)?,
         Response::Outcome(outcome) => outcome,
     )?)
@@ -101,19 +101,19 @@ fn changed(outcome: Outcome) -> ApiResult<v1::settle_result::Result> {
         Outcome::Settled(results) => Ok(Item::Settled(settle_response(one(results)??))),
         Outcome::Extended(result) => Ok(Item::Extended(v1::ExtendResponse { lease_ms: result? })),
         Outcome::Written(result) => {
-            let written = result.map_err(|refused| refused.why)?;
+            let written = result.map_err(|failed| failed.why)?;
             Ok(Item::Settled(v1::SettleResponse {
                 state: v1::TaskState::Unspecified.into(),
                 revision: written.revision,
             }))
         }
-        other => Err(misfit(&other)),
+        other => Err(unexpected(&other)),
     }
 }
 
 pub fn settle_batch(response: Response) -> ApiResult<v1::SettleBatchResponse> {
     use v1::settle_result::Result as Item;
-    let outcomes: Vec<Outcome> = fitting!(response,
+    let outcomes: Vec<Outcome> = expect_response!(response,
         Response::Outcomes(outcomes) => outcomes,
         Response::Outcome(Outcome::Settled(results)) => {
             let each = results.into_iter();
@@ -130,7 +130,8 @@ pub fn settle_batch(response: Response) -> ApiResult<v1::SettleBatchResponse> {
 }
 
 pub fn act_on_one(response: Response) -> ApiResult<v1::SettleResponse> {
-    let results = fitting!(response, Response::Outcome(Outcome::Acted(results)) => results)?;
+    let results =
+        expect_response!(response, Response::Outcome(Outcome::Acted(results)) => results)?;
     Ok(settle_response(one(results)??))
 }
 
@@ -143,7 +144,7 @@ pub fn act(response: Response) -> ApiResult<v1::ActResponse> {
         };
         v1::ActResult { result: Some(item) }
     };
-    fitting!(response,
+    expect_response!(response,
         Response::Outcome(Outcome::ActedOnAll { tasks, next_after_seq }) => v1::ActResponse {
             tasks,
             more: next_after_seq > 0,
@@ -157,7 +158,7 @@ pub fn act(response: Response) -> ApiResult<v1::ActResponse> {
 }
 
 pub fn claim(response: Response) -> ApiResult<v1::ClaimResponse> {
-    let tasks = fitting!(response, Response::Claimed(tasks) => tasks)?;
+    let tasks = expect_response!(response, Response::Claimed(tasks) => tasks)?;
     let tasks = tasks.into_iter().map(|claimed| v1::ClaimedTask {
         task: Some(claimed.task.task),
         lease_token: claimed.token.0,
@@ -169,29 +170,34 @@ pub fn claim(response: Response) -> ApiResult<v1::ClaimResponse> {
 }
 
 pub fn get(response: Response) -> ApiResult<v1::Task> {
-    fitting!(response, Response::Task(shown) => shown.task)
+    expect_response!(response, Response::Task(credentials) => credentials.task)
 }
 
 pub fn list(response: Response, list: &List) -> ApiResult<v1::ListResponse> {
-    let page = fitting!(response, Response::Page(page) => page)?;
+    let page = expect_response!(response, Response::Page(page) => page)?;
     let next_page_token = match page.next_after_seq {
         0 => String::new(),
-        after_seq => page_token::write(after_seq, list),
+        after_seq => page_token::encode_tasks(after_seq, list),
     };
     Ok(v1::ListResponse {
-        tasks: page.tasks.into_iter().map(|shown| shown.task).collect(),
+        tasks: page
+            .tasks
+            .into_iter()
+            .map(|credentials| credentials.task)
+            .collect(),
         next_page_token,
         revision: page.revision,
     })
 }
 
 pub fn queue_stats(response: Response) -> ApiResult<v1::QueueStatsResponse> {
-    fitting!(response, Response::Queue(Encoded(queue)) => queue.stats.unwrap_or_default())
+    expect_response!(response, Response::Queue(Encoded(queue)) => queue.stats.unwrap_or_default())
 }
 
 pub fn list_queues(response: Response, filter: &QueueFilter) -> ApiResult<v1::ListQueuesResponse> {
-    let (queues, next) = fitting!(response, Response::Queues(queues, next) => (queues, next))?;
-    let next = next.map(|next| page_token::write_place(&next, filter));
+    let (queues, next) =
+        expect_response!(response, Response::Queues(queues, next) => (queues, next))?;
+    let next = next.map(|next| page_token::encode_queues(&next, filter));
     Ok(v1::ListQueuesResponse {
         queues: queues.into_iter().map(|queue| queue.0).collect(),
         next_page_token: next.unwrap_or_default(),
@@ -199,7 +205,7 @@ pub fn list_queues(response: Response, filter: &QueueFilter) -> ApiResult<v1::Li
 }
 
 pub fn list_members(response: Response) -> ApiResult<v1::ListMembersResponse> {
-    let members = fitting!(response, Response::Members(members) => members)?;
+    let members = expect_response!(response, Response::Members(members) => members)?;
     Ok(v1::ListMembersResponse {
         members: members.into_iter().map(member).collect(),
     })

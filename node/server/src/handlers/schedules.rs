@@ -4,11 +4,11 @@ use prost::Message;
 use taskstore_api::v1;
 
 use super::create;
-use super::operations::{Asked, Reply};
+use super::operations::{MapResponse, Prepared};
 use super::page_token;
-use super::responses::fitting;
-use super::{Arrival, or_minted, page_size};
-use crate::error::{ApiResult, Case, Problem};
+use super::responses::expect_response;
+use super::{RequestContext, or_new_id, page_size};
+use crate::error::{ApiResult, Problem, Reason};
 use limits::*;
 use service::request::{ListSchedules, Request, Response, Schedules};
 use service::schedules::next_tick::next_tick;
@@ -20,7 +20,7 @@ use state::schedule::row::ScheduleRow;
 use state::validate::{Bounded, REQUEST};
 
 /// Asks for the list that begins at the name of the schedule. The first item is the schedule, if there is one.
-pub fn get(request: v1::GetScheduleRequest) -> Asked<impl Reply<v1::Schedule>> {
+pub fn get(request: v1::GetScheduleRequest) -> Prepared<impl MapResponse<v1::Schedule>> {
     let (namespace, name) = names(&request.namespace, &request.name)?;
     let list = ListSchedules {
         namespace,
@@ -33,27 +33,31 @@ pub fn get(request: v1::GetScheduleRequest) -> Asked<impl Reply<v1::Schedule>> {
             .first()
             .filter(|row| row.name == name)
         {
-            Some(row) => Ok(shown(&request.namespace, row)),
+            Some(row) => Ok(to_proto(&request.namespace, row)),
             None => Err(Rejection::ScheduleNotFound { name }.into()),
         }
     }))
 }
 
-pub fn list(request: v1::ListSchedulesRequest) -> Asked<impl Reply<v1::ListSchedulesResponse>> {
+pub fn list(
+    request: v1::ListSchedulesRequest,
+) -> Prepared<impl MapResponse<v1::ListSchedulesResponse>> {
     let page_size = page_size(request.page_size);
     let namespace = REQUEST.name("namespace", &request.namespace)?;
     let list = ListSchedules {
         from: match request.page_token.as_str() {
             "" => String::new(),
-            token => page_token::read_name(token, &namespace)?,
+            token => page_token::decode_schedules(token, &namespace)?,
         },
         namespace: namespace.clone(),
         page_size,
     };
     Ok((Request::ListSchedules(list), move |response| {
         let Schedules { schedules, next } = page(response)?;
-        let schedules = schedules.iter().map(|row| shown(namespace.as_str(), row));
-        let next = next.map(|next| page_token::write_name(&next, &namespace));
+        let schedules = schedules
+            .iter()
+            .map(|row| to_proto(namespace.as_str(), row));
+        let next = next.map(|next| page_token::encode_schedules(&next, &namespace));
         Ok(v1::ListSchedulesResponse {
             schedules: schedules.collect(),
             next_page_token: next.unwrap_or_default(),
@@ -61,7 +65,9 @@ pub fn list(request: v1::ListSchedulesRequest) -> Asked<impl Reply<v1::ListSched
     }))
 }
 
-pub fn delete(request: v1::DeleteScheduleRequest) -> Asked<impl Reply<v1::DeleteScheduleResponse>> {
+pub fn delete(
+    request: v1::DeleteScheduleRequest,
+) -> Prepared<impl MapResponse<v1::DeleteScheduleResponse>> {
     let (namespace, name) = names(&request.namespace, &request.name)?;
     Ok((change(Change::Delete { namespace, name }), |response| {
         let deleted = changed(response)?.is_some();
@@ -74,15 +80,18 @@ pub fn run(request: v1::RunScheduleRequest) -> ApiResult<Request> {
     Ok(Request::RunSchedule {
         namespace,
         name,
-        id: REQUEST.new_task_id(&or_minted(request.id))?,
+        id: REQUEST.new_task_id(&or_new_id(request.id))?,
     })
 }
 
-pub fn set(request: v1::SetScheduleRequest, arrival: Arrival) -> Asked<impl Reply<v1::Schedule>> {
+pub fn set(
+    request: v1::SetScheduleRequest,
+    context: RequestContext,
+) -> Prepared<impl MapResponse<v1::Schedule>> {
     let (namespace, name) = names(&request.namespace, &request.name)?;
     REQUEST.name("queue", &request.queue)?;
     let task = request.task.unwrap_or_default();
-    check_template(&task, arrival)?;
+    check_template(&task, context)?;
     let schedule = v1::Schedule {
         queue: request.queue,
         cron: request.cron,
@@ -92,7 +101,7 @@ pub fn set(request: v1::SetScheduleRequest, arrival: Arrival) -> Asked<impl Repl
         paused: request.paused,
         ..Default::default()
     };
-    next_tick(&schedule, arrival.now_ms, arrival.now_ms)?;
+    next_tick(&schedule, context.now_ms, context.now_ms)?;
     let set = Set {
         namespace,
         name,
@@ -100,13 +109,13 @@ pub fn set(request: v1::SetScheduleRequest, arrival: Arrival) -> Asked<impl Repl
         next_ms: 0,
     };
     Ok((change(Change::Set(set)), move |response| {
-        let missing = || Problem::new(Case::Internal, "the service returned no schedule");
+        let missing = || Problem::new(Reason::Internal, "the service returned no schedule");
         let row = changed(response)?.ok_or_else(missing)?;
-        Ok(shown(&request.namespace, &row))
+        Ok(to_proto(&request.namespace, &row))
     }))
 }
 
-fn check_template(task: &v1::NewTask, arrival: Arrival) -> ApiResult<()> {
+fn check_template(task: &v1::NewTask, context: RequestContext) -> ApiResult<()> {
     for (field, is_empty) in [
         ("id", task.id.is_empty()),
         ("not_before_ms", task.not_before_ms == 0),
@@ -121,7 +130,7 @@ fn check_template(task: &v1::NewTask, arrival: Arrival) -> ApiResult<()> {
     let payload_bytes = task.payload.len();
     REQUEST.fits("payload", payload_bytes, SCHEDULE_PAYLOAD_BYTES_MAX)?;
     task.check(REQUEST)?;
-    create::new_task(REQUEST, task.clone(), arrival).map(drop)
+    create::new_task(REQUEST, task.clone(), context).map(drop)
 }
 
 fn names(namespace: &str, name: &str) -> ApiResult<(Name, Name)> {
@@ -136,14 +145,14 @@ fn change(change: Change) -> Request {
 }
 
 fn page(response: Response) -> ApiResult<Schedules> {
-    fitting!(response, Response::Schedules(page) => page)
+    expect_response!(response, Response::Schedules(page) => page)
 }
 
 fn changed(response: Response) -> ApiResult<Option<ScheduleRow>> {
-    fitting!(response, Response::Outcome(Outcome::Schedule(row)) => row?)
+    expect_response!(response, Response::Outcome(Outcome::Schedule(row)) => row?)
 }
 
-fn shown(namespace: &str, row: &ScheduleRow) -> v1::Schedule {
+fn to_proto(namespace: &str, row: &ScheduleRow) -> v1::Schedule {
     let last_id = match row.last_ms {
         WallTime::NONE => String::new(),
         last_ms => row.task_id(last_ms).to_string(),

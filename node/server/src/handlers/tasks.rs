@@ -7,7 +7,7 @@ use taskstore_api::v1;
 use super::create;
 use super::page_token;
 use super::records;
-use super::{or_default, or_minted, page_size, place, read};
+use super::{local_read, or_default, or_new_id, page_size, queue_name};
 use crate::error::ApiResult;
 use limits::*;
 use service::request::{List, ListQueues, Request};
@@ -29,7 +29,7 @@ pub fn claim(request: v1::ClaimRequest) -> ApiResult<Request> {
         tasks_max: or_default(request.tasks_max, 1),
         bytes_max: or_default(request.bytes_max, CLAIM_BYTES_MAX),
         lease_ms: request.lease_ms,
-        claim_id: or_minted(request.claim_id),
+        claim_id: or_new_id(request.claim_id),
         worker: request.worker,
     };
     let wait_ms = request.wait_ms;
@@ -230,11 +230,11 @@ pub fn get(request: v1::GetRequest) -> ApiResult<Request> {
         id: REQUEST.task_id("id", &request.id)?,
         with_payload: view(request.view)? == v1::View::Full,
     };
-    Ok(read(get, request.min_revision, request.wait_ms))
+    Ok(local_read(get, request.min_revision, request.wait_ms))
 }
 
 pub fn list(request: v1::ListRequest) -> ApiResult<List> {
-    let (namespace, queue) = place(&request.namespace, &request.queue)?;
+    let (namespace, queue) = queue_name(&request.namespace, &request.queue)?;
     let selection = selection(REQUEST, &request.states, request.labels)?;
     let mut list = List {
         namespace,
@@ -245,15 +245,15 @@ pub fn list(request: v1::ListRequest) -> ApiResult<List> {
         with_payload: view(request.view)? == v1::View::Full,
     };
     if !request.page_token.is_empty() {
-        list.after_seq = page_token::read(&request.page_token, &list)?;
+        list.after_seq = page_token::decode_tasks(&request.page_token, &list)?;
     }
     Ok(list)
 }
 
 pub fn queue_stats(request: v1::QueueStatsRequest) -> ApiResult<Request> {
-    let (namespace, queue) = place(&request.namespace, &request.queue)?;
+    let (namespace, queue) = queue_name(&request.namespace, &request.queue)?;
     let stats = Request::QueueStats { namespace, queue };
-    Ok(read(stats, request.min_revision, 0))
+    Ok(local_read(stats, request.min_revision, 0))
 }
 
 pub fn list_queues(request: v1::ListQueuesRequest) -> ApiResult<ListQueues> {
@@ -267,7 +267,7 @@ pub fn list_queues(request: v1::ListQueuesRequest) -> ApiResult<ListQueues> {
     };
     let from = match request.page_token.as_str() {
         "" => QueuePlace::default(),
-        token => page_token::read_place(token, &filter)?,
+        token => page_token::decode_queues(token, &filter)?,
     };
     Ok(ListQueues {
         filter,

@@ -9,48 +9,48 @@ use prost::Name;
 use prost::encoding::{bytes, decode_key, decode_varint};
 use taskstore_api::v1;
 
-use crate::error::Problem;
+use crate::error::{ApiResult, Problem};
 use crate::protocol::{self, Field, Kind, Message};
 use state::task::carried::{self, Carried, fields};
 
 /// A new task as its caller has encoded it.
 #[derive(Debug, Default)]
-pub enum Sent {
+pub enum RawTask {
     #[default]
-    Nothing,
+    Absent,
     Whole(Bytes),
     /// The joined parts of a task. They may say more than the decoded request does, since a decoder drops a part when
     /// another field of its `oneof` follows.
     Parts(Vec<u8>),
 }
 
-impl Sent {
+impl RawTask {
     fn add(&mut self, part: &Bytes) {
         match self {
-            Sent::Nothing => *self = Sent::Whole(part.clone()),
-            Sent::Whole(first) => *self = Sent::Parts([&first[..], part].concat()),
-            Sent::Parts(parts) => parts.extend_from_slice(part),
+            RawTask::Absent => *self = RawTask::Whole(part.clone()),
+            RawTask::Whole(first) => *self = RawTask::Parts([&first[..], part].concat()),
+            RawTask::Parts(parts) => parts.extend_from_slice(part),
         }
     }
 }
 
 /// Returns the new tasks in a well-formed request, by their place in its list.
-pub fn read(request: &Message, encoded: &Bytes) -> Result<Vec<Sent>, Problem> {
+pub fn scan_request(request: &Message, encoded: &Bytes) -> ApiResult<Vec<RawTask>> {
     let mut found = Vec::new();
-    look(request, encoded, 0, &mut found)?;
+    scan(request, encoded, 0, &mut found)?;
     Ok(found)
 }
 
-fn look(
+fn scan(
     message: &Message,
     encoded: &Bytes,
-    place: usize,
-    found: &mut Vec<Sent>,
-) -> Result<(), Problem> {
+    position: usize,
+    found: &mut Vec<RawTask>,
+) -> ApiResult<()> {
     if message.name == v1::NewTask::NAME {
         reject_unknown("task", message, carried::typed_fields(encoded))?;
-        found.resize_with(found.len().max(place + 1), Sent::default);
-        found[place].add(encoded);
+        found.resize_with(found.len().max(position + 1), RawTask::default);
+        found[position].add(encoded);
         return Ok(());
     }
     if message.name == v1::QueueRules::NAME {
@@ -60,8 +60,8 @@ fn look(
         let items = fields(encoded).filter(|(number, _)| *number == outer.number);
         for (index, (_, item)) in items.enumerate() {
             // A field that is no list may come in several parts, which protobuf joins.
-            let place = if outer.is_list { index } else { place };
-            look(inner, &encoded.slice_ref(content(item)), place, found)?;
+            let position = if outer.is_list { index } else { position };
+            scan(inner, &encoded.slice_ref(content(item)), position, found)?;
         }
     }
     Ok(())
@@ -71,7 +71,7 @@ fn reject_unknown<'a>(
     name: &str,
     message: &Message,
     sent: impl Iterator<Item = (u32, &'a [u8])>,
-) -> Result<(), Problem> {
+) -> ApiResult<()> {
     for (number, _) in sent {
         if !message.fields.iter().any(|known| known.number == number) {
             let bound = format!("has unknown field number {number}, which requires a newer store");
@@ -82,10 +82,10 @@ fn reject_unknown<'a>(
 }
 
 /// Appends their carried fields to the tasks in an encoded answer, in order.
-pub fn write(answer: &Message, encoded: Vec<u8>, carried: &[Carried]) -> Vec<u8> {
+pub fn restore_carried(response: &Message, encoded: Vec<u8>, carried: &[Carried]) -> Vec<u8> {
     match carried.iter().all(|task| task.bytes().is_empty()) {
         true => encoded,
-        false => with_carried(answer, &encoded, &mut carried.iter()),
+        false => with_carried(response, &encoded, &mut carried.iter()),
     }
 }
 
@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     /// Whether a request is refused whose task has a field of this number, inside the fields of `path`.
-    fn is_refused(request: &str, path: &[&str], number: u32) -> bool {
+    fn is_rejected(request: &str, path: &[&str], number: u32) -> bool {
         let mut numbers = Vec::new();
         let mut message = protocol::message(request);
         for name in path {
@@ -145,20 +145,20 @@ mod tests {
             let inner = std::mem::take(&mut encoded);
             bytes::encode(number, &inner, &mut encoded);
         }
-        read(protocol::message(request), &encoded.into()).is_err()
+        scan_request(protocol::message(request), &encoded.into()).is_err()
     }
 
     #[test]
-    fn only_an_unknown_field_that_decides_about_a_task_is_refused() {
+    fn unknown_task_fields_are_rejected_unless_pass_through() {
         for (request, path) in [
             ("CreateRequest", &["task"][..]),
             ("CreateBatchRequest", &["tasks"]),
             ("WriteRequest", &["effects", "create", "task"]),
         ] {
-            assert!(is_refused(request, path, 99), "{request}");
-            assert!(!is_refused(request, path, 5), "{request}: the priority");
-            assert!(!is_refused(request, path, 999), "{request}: a carried one");
-            assert!(!is_refused(request, &[], 99), "{request}: not of the task");
+            assert!(is_rejected(request, path, 99), "{request}");
+            assert!(!is_rejected(request, path, 5), "{request}: the priority");
+            assert!(!is_rejected(request, path, 999), "{request}: a carried one");
+            assert!(!is_rejected(request, &[], 99), "{request}: not of the task");
         }
     }
 }

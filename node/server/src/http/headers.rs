@@ -3,13 +3,13 @@
 use http::header::{CONTENT_ENCODING, IF_MATCH, IF_NONE_MATCH};
 use http::{HeaderMap, HeaderValue};
 
-use crate::error::Problem;
-use crate::grpc::{IDEMPOTENCY_KEY, refuse_idempotency_key};
+use crate::error::{ApiResult, Problem};
+use crate::grpc::{IDEMPOTENCY_KEY, reject_idempotency_key};
 use crate::json::{self, Value};
 use crate::protocol::{Field, Message};
 
 /// Headers, each with the field of a request that says the same.
-const SAME: [(&str, &str); 3] = [
+const FIELD_HEADERS: [(&str, &str); 3] = [
     ("Idempotency-Key", "request_id"),
     ("If-Match", "if_revision"),
     ("If-None-Match", "if_revision"),
@@ -17,27 +17,27 @@ const SAME: [(&str, &str); 3] = [
 
 /// Returns the headers that a request may have instead of fields.
 pub fn of_request(of: &'static Message) -> impl Iterator<Item = (&'static str, &'static Field)> {
-    let same = SAME.into_iter();
-    same.filter_map(|(header, field)| Some((header, of.field(field)?)))
+    let all = FIELD_HEADERS.into_iter();
+    all.filter_map(|(header, field)| Some((header, of.field(field)?)))
 }
 
 /// Refuses `Idempotency-Key` on a request without a `request_id`, because that header must not be ignored.
-pub fn refuse_unused(of: &Message, headers: &HeaderMap) -> Result<(), Problem> {
+pub fn reject_unsupported(of: &Message, headers: &HeaderMap) -> ApiResult<()> {
     match of.field("request_id") {
         Some(_) => Ok(()),
-        None => refuse_idempotency_key(headers),
+        None => reject_idempotency_key(headers),
     }
 }
 
 /// Adds what the headers say to an encoded request.
-pub fn put(of: &Message, headers: &HeaderMap, asked: &mut Vec<u8>) -> Result<(), Problem> {
+pub fn append_fields(of: &Message, headers: &HeaderMap, encoded: &mut Vec<u8>) -> ApiResult<()> {
     if let (Some(field), Some(key)) = (of.field("request_id"), headers.get(IDEMPOTENCY_KEY)) {
         let key = text(IDEMPOTENCY_KEY, key)?;
-        if key.is_empty() || json::has(asked, field.number) {
+        if key.is_empty() || json::has(encoded, field.number) {
             let bound = "must not be empty or combined with request_id";
             return Err(Problem::field(IDEMPOTENCY_KEY, bound));
         }
-        field.put(Value::Bytes(key.as_bytes()), asked);
+        field.put(Value::Bytes(key.as_bytes()), encoded);
     }
     let Some(field) = of.field("if_revision") else {
         return Ok(());
@@ -55,11 +55,11 @@ pub fn put(of: &Message, headers: &HeaderMap, asked: &mut Vec<u8>) -> Result<(),
             return Err(Problem::field(IF_NONE_MATCH.as_str(), bound));
         }
     };
-    if if_match.is_some() && if_none.is_some() || json::has(asked, field.number) {
+    if if_match.is_some() && if_none.is_some() || json::has(encoded, field.number) {
         let bound = "must be set only once, as a header or as a parameter";
         return Err(Problem::field("if_revision", bound));
     }
-    field.put(Value::Number(revision), asked);
+    field.put(Value::Number(revision), encoded);
     Ok(())
 }
 
@@ -69,7 +69,7 @@ pub fn is_compressed(headers: &HeaderMap) -> bool {
     encoding.is_some_and(|encoding| !encoding.is_empty() && encoding != "identity")
 }
 
-fn text<'a>(name: &str, value: &'a HeaderValue) -> Result<&'a str, Problem> {
+fn text<'a>(name: &str, value: &'a HeaderValue) -> ApiResult<&'a str> {
     let text = value.to_str();
     text.map_err(|_| Problem::field(name, "must contain only visible ASCII characters"))
 }
@@ -89,7 +89,7 @@ pub fn etag(revision: u64, is_weak: bool) -> HeaderValue {
 }
 
 /// Returns whether the caller has this revision already. Its `If-None-Match` may name several.
-pub fn is_known(revision: u64, headers: &HeaderMap) -> bool {
+pub fn matches_etag(revision: u64, headers: &HeaderMap) -> bool {
     let mut etags = headers
         .get_all(IF_NONE_MATCH)
         .iter()
@@ -107,16 +107,16 @@ mod tests {
     use super::*;
     use crate::protocol;
 
-    fn asked(headers: &[(&'static str, &'static str)]) -> Option<v1::PutRecordRequest> {
+    fn encoded(headers: &[(&'static str, &'static str)]) -> Option<v1::PutRecordRequest> {
         let headers = headers.iter().map(|(name, value)| {
             (
                 HeaderName::from_static(name),
                 HeaderValue::from_static(value),
             )
         });
-        let (of, mut asked) = (protocol::message("PutRecordRequest"), Vec::new());
-        put(of, &headers.collect(), &mut asked).ok()?;
-        v1::PutRecordRequest::decode(&asked[..]).ok()
+        let (of, mut encoded) = (protocol::message("PutRecordRequest"), Vec::new());
+        append_fields(of, &headers.collect(), &mut encoded).ok()?;
+        v1::PutRecordRequest::decode(&encoded[..]).ok()
     }
 
     #[test]
@@ -127,30 +127,30 @@ mod tests {
                 ..Default::default()
             })
         };
-        assert_eq!(asked(&[]), of(None));
-        assert_eq!(asked(&[("if-match", "\"7\"")]), of(Some(7)));
-        assert_eq!(asked(&[("if-match", "W/\"7\"")]), of(Some(7)));
-        assert_eq!(asked(&[("if-none-match", "*")]), of(Some(0)));
-        for refused in ["*", "7", "\"a\"", "\"7\", \"8\""] {
-            assert_eq!(asked(&[("if-match", refused)]), None, "{refused}");
+        assert_eq!(encoded(&[]), of(None));
+        assert_eq!(encoded(&[("if-match", "\"7\"")]), of(Some(7)));
+        assert_eq!(encoded(&[("if-match", "W/\"7\"")]), of(Some(7)));
+        assert_eq!(encoded(&[("if-none-match", "*")]), of(Some(0)));
+        for invalid in ["*", "7", "\"a\"", "\"7\", \"8\""] {
+            assert_eq!(encoded(&[("if-match", invalid)]), None, "{invalid}");
         }
-        assert_eq!(asked(&[("if-none-match", "\"7\"")]), None);
+        assert_eq!(encoded(&[("if-none-match", "\"7\"")]), None);
         assert_eq!(
-            asked(&[("if-none-match", "*"), ("if-match", "\"7\"")]),
+            encoded(&[("if-none-match", "*"), ("if-match", "\"7\"")]),
             None
         );
-        let keyed = asked(&[("idempotency-key", "k-1")]).unwrap();
+        let keyed = encoded(&[("idempotency-key", "k-1")]).unwrap();
         assert_eq!(keyed.request_id, "k-1");
-        assert_eq!(asked(&[("idempotency-key", "")]), None);
+        assert_eq!(encoded(&[("idempotency-key", "")]), None);
     }
 
     #[test]
-    fn a_caller_names_the_revisions_that_it_knows() {
-        let knows = |header: &'static str| {
+    fn if_none_match_may_list_several_etags() {
+        let matches = |header: &'static str| {
             let header = (IF_NONE_MATCH, HeaderValue::from_static(header));
-            is_known(7, &HeaderMap::from_iter([header]))
+            matches_etag(7, &HeaderMap::from_iter([header]))
         };
-        assert!(knows("\"7\"") && knows("\"6\", W/\"7\"") && knows("*"));
-        assert!(!knows("\"77\"") && !knows("7"));
+        assert!(matches("\"7\"") && matches("\"6\", W/\"7\"") && matches("*"));
+        assert!(!matches("\"77\"") && !matches("7"));
     }
 }

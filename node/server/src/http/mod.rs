@@ -13,86 +13,87 @@ use http_body::Body as _;
 use percent_encoding::percent_decode_str;
 use taskstore_api::v1;
 
-use self::routes::{Found, is_served_by, not_allowed};
-use crate::error::{Case, Problem};
-use crate::handlers::dispatch::{Calls, Patience};
+use self::routes::{RouteMatch, method_matches, not_allowed};
+use crate::error::{ApiResult, Problem, Reason};
+use crate::handlers::dispatch::{Deadline, Dispatcher};
 use crate::handlers::operations::{Content, Operation, Route};
-use crate::json::{self, Shown};
+use crate::json::{self, JsonMessage};
 use crate::net::body::read_body;
 use crate::protocol::Field;
 use limits::REQUEST_BYTES_MAX;
 
 /// Answers a request, for which the routes have `found` an operation or an error.
-pub async fn answer(
-    calls: &Calls,
-    found: Result<Found, Problem>,
+pub async fn serve(
+    dispatcher: &Dispatcher,
+    matched: ApiResult<RouteMatch>,
     request: http::Request<Body>,
-) -> Result<Response, Problem> {
-    let patience = Patience::new(None);
+) -> ApiResult<Response> {
+    let deadline = Deadline::new(None);
     let (head, body) = request.into_parts();
     let (method, path) = (&head.method, head.uri.path());
     if path == openapi::PATH {
-        if !is_served_by(method, &Method::GET) {
+        if !method_matches(method, &Method::GET) {
             return Err(not_allowed(method, path, &[&Method::GET]));
         }
-        let text = openapi::TEXT.as_str().into();
+        let text = openapi::DOCUMENT.as_str().into();
         return Ok(respond(StatusCode::OK, "application/json", text));
     }
-    let found = match found {
-        Err(problem) if problem.case != Case::InvalidField => return Err(problem),
-        found => found,
+    let matched = match matched {
+        Err(problem) if problem.reason != Reason::InvalidField => return Err(problem),
+        matched => matched,
     };
     // A client that is still sending may see a connection reset instead of the 401, so read the body first.
     let body = read_body("body", REQUEST_BYTES_MAX, body).await;
-    calls.authenticate(found.as_ref().ok().map(|found| found.operation))?;
-    let Found {
+    dispatcher.authenticate(matched.as_ref().ok().map(|matched| matched.operation))?;
+    let RouteMatch {
         operation,
         route,
-        named,
-    } = found?;
-    headers::refuse_unused(operation.request, &head.headers)?;
+        params,
+    } = matched?;
+    headers::reject_unsupported(operation.request, &head.headers)?;
     let query = query(head.uri.query().unwrap_or_default())?;
     let body = body?;
-    let mut asked = match route.content(operation) {
-        Content::Query => json::read_parameters(operation.request, &named, &query)?,
-        Content::Raw(field) => json::read_raw(operation.request, field, &named, &query, &body)?,
+    let mut message = match route.content(operation) {
+        Content::Query => json::read_parameters(operation.request, &params, &query)?,
+        Content::Raw(field) => json::read_raw(operation.request, field, &params, &query, &body)?,
         Content::Json => match query.first() {
             Some((name, _)) => return Err(Problem::field(name, "is not a parameter of this path")),
             None if headers::is_compressed(&head.headers) => {
-                return Err(Problem::compressed(Case::BodyCompressed, "the body"));
+                return Err(Problem::compressed(Reason::BodyCompressed, "the body"));
             }
-            None => json::read(operation.request, route.body, &named, &body)?,
+            None => json::read(operation.request, route.body, &params, &body)?,
         },
     };
-    headers::put(operation.request, &head.headers, &mut asked)?;
-    let number = |field: &Field| json::last_number(&asked, field.number);
+    headers::append_fields(operation.request, &head.headers, &mut message)?;
+    let number = |field: &Field| json::last_number(&message, field.number);
     let is_raw = raw(operation).is_some_and(|raw| number(raw) != 0);
     // Where a request can choose a view, only the full one has payloads and results.
     let view = operation.request.field("view").map(number);
     let with_bytes = view.is_none_or(|view| view == v1::View::Full as u64);
-    let answer = (operation.serve)(calls, asked.into(), patience).await?;
-    let shown = || match operation.answer.field("value").filter(|_| is_raw) {
+    let encoded = (operation.serve)(dispatcher, message.into(), deadline).await?;
+    let render = || match operation.response.field("value").filter(|_| is_raw) {
         Some(value) => {
-            let value = json::last_bytes(&answer, value.number).to_vec();
+            let value = json::last_bytes(&encoded, value.number).to_vec();
             respond(StatusCode::OK, "application/octet-stream", value.into())
         }
         None => {
-            let shown = Shown::new(operation.answer, &answer, with_bytes);
-            let json = serde_json::to_vec(&shown).expect("responses serialize to JSON");
-            respond(status(operation, &answer), "application/json", json.into())
+            let render = JsonMessage::new(operation.response, &encoded, with_bytes);
+            let json = serde_json::to_vec(&render).expect("responses serialize to JSON");
+            respond(status(operation, &encoded), "application/json", json.into())
         }
     };
     let Some(revision) = revision_of_record(operation, route) else {
-        return Ok(shown());
+        return Ok(render());
     };
-    let revision = json::last_number(&answer, revision.number);
+    let revision = json::last_number(&encoded, revision.number);
     // The lease, which only JSON shows, changes without the revision.
-    let is_weak = !is_raw && operation.answer.field("lease_ms").is_some();
+    let is_weak = !is_raw && operation.response.field("lease_ms").is_some();
     let etag = headers::etag(revision, is_weak);
-    let is_known = may_be_known(operation, route) && headers::is_known(revision, &head.headers);
-    let mut response = match is_known {
+    let is_unmodified =
+        is_conditional_get(operation, route) && headers::matches_etag(revision, &head.headers);
+    let mut response = match is_unmodified {
         true => StatusCode::NOT_MODIFIED.into_response(),
-        false => shown(),
+        false => render(),
     };
     response.headers_mut().insert(ETAG, etag);
     Ok(response)
@@ -103,11 +104,14 @@ pub async fn answer(
 pub fn revision_of_record(operation: &Operation, route: &Route) -> Option<&'static Field> {
     let has_record = [Method::GET, Method::PUT].contains(&route.method);
     let is_of_record = has_record && route.path.ends_with("/records/{key}");
-    operation.answer.field("revision").filter(|_| is_of_record)
+    operation
+        .response
+        .field("revision")
+        .filter(|_| is_of_record)
 }
 
 /// Returns whether a caller that has the current revision is answered with 304.
-pub fn may_be_known(operation: &Operation, route: &Route) -> bool {
+pub fn is_conditional_get(operation: &Operation, route: &Route) -> bool {
     route.method == Method::GET && revision_of_record(operation, route).is_some()
 }
 
@@ -117,15 +121,15 @@ pub fn raw(operation: &Operation) -> Option<&'static Field> {
 }
 
 /// Returns 201 for an answer that says that nothing existed before.
-fn status(operation: &Operation, answer: &[u8]) -> StatusCode {
-    match operation.answer.field("existed") {
-        Some(existed) if json::last_number(answer, existed.number) == 0 => StatusCode::CREATED,
+fn status(operation: &Operation, encoded: &[u8]) -> StatusCode {
+    match operation.response.field("existed") {
+        Some(existed) if json::last_number(encoded, existed.number) == 0 => StatusCode::CREATED,
         _ => StatusCode::OK,
     }
 }
 
 /// Reads the query of a path. Each parameter may be given once.
-fn query(query: &str) -> Result<Vec<(String, String)>, Problem> {
+fn query(query: &str) -> ApiResult<Vec<(String, String)>> {
     let mut parameters: Vec<(String, String)> = Vec::new();
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
@@ -138,7 +142,7 @@ fn query(query: &str) -> Result<Vec<(String, String)>, Problem> {
     Ok(parameters)
 }
 
-fn decode(text: &str) -> Result<String, Problem> {
+fn decode(text: &str) -> ApiResult<String> {
     let spaced = text.replace('+', " ");
     let decoded = String::from_utf8(percent_decode_str(&spaced).collect());
     decoded.map_err(|_| Problem::field("query", "must be valid UTF-8 after percent-decoding"))

@@ -14,14 +14,14 @@ use crate::protocol::{self, Field, Kind, Message};
 pub const PATH: &str = "/v1/openapi.json";
 
 /// The group of calls that only HTTP has: all of them are about records.
-const OF_HTTP: &str = "Records";
+const HTTP_ONLY_TAG: &str = "Records";
 /// A lease names a task (`id`) or a record (`key`).
-const LEASED: [&str; 2] = ["id", "key"];
+const LEASE_TARGETS: [&str; 2] = ["id", "key"];
 /// Names in answers that may be absent, by their messages: `state` where the lease was one of a record, and `waits_for`
 /// of a task that does not wait.
-const MAY_LACK: [(&str, &str); 2] = [("SettleResponse", "state"), ("Task", "waits_for")];
+const OPTIONAL_ENUMS: [(&str, &str); 2] = [("SettleResponse", "state"), ("Task", "waits_for")];
 
-pub static TEXT: LazyLock<String> = LazyLock::new(|| document().to_string());
+pub static DOCUMENT: LazyLock<String> = LazyLock::new(|| document().to_string());
 
 fn document() -> Value {
     let mut schemas = Schemas(Map::new());
@@ -67,36 +67,42 @@ struct Schemas(Map<String, Value>);
 
 /// The side of a call that a message belongs to. A request lacks the fields that its path names.
 #[derive(Clone, Copy)]
-enum Part<'a> {
-    Request { named: &'a [&'a str] },
-    Answer,
+enum Direction<'a> {
+    Request { path_params: &'a [&'a str] },
+    Response,
 }
 
-impl Part<'_> {
+impl Direction<'_> {
     /// Returns whether the message is the same in all its places.
-    fn is_whole(self, of: &Message) -> bool {
-        let Part::Request { named } = self else {
+    fn is_shared(self, of: &Message) -> bool {
+        let Direction::Request { path_params } = self else {
             return true;
         };
         of.fields.iter().all(|field| match field.kind {
-            Kind::Message(index) => self.is_whole(protocol::at(index)),
-            _ => !named.contains(&field.name),
+            Kind::Message(index) => self.is_shared(protocol::at(index)),
+            _ => !path_params.contains(&field.name),
         })
     }
 }
 
 impl Schemas {
     fn call(&mut self, operation: &Operation, route: &Route) -> Value {
-        let named: Vec<&str> = names(route.path).collect();
-        let of_path = named
+        let path_params: Vec<&str> = path_param_names(route.path).collect();
+        let in_path = path_params
             .iter()
             .map(|name| path_parameter(name, operation.request));
-        let mut parameters: Vec<Value> = of_path.collect();
-        let part = Part::Request { named: &named };
+        let mut parameters: Vec<Value> = in_path.collect();
+        let direction = Direction::Request {
+            path_params: &path_params,
+        };
         // Two paths of one operation differ in what they name, and otherwise in their methods.
         let id = match operation.routes.first() {
             Some(first) if first.path != route.path => {
-                format!("{}_of_{}", operation.name, named.last().unwrap_or(&"all"))
+                format!(
+                    "{}_of_{}",
+                    operation.name,
+                    path_params.last().unwrap_or(&"all")
+                )
             }
             Some(first) if first.method != route.method => {
                 format!("{}_by_{}", operation.name, route.method).to_ascii_lowercase()
@@ -105,7 +111,7 @@ impl Schemas {
         };
         let mut call = json!({
             "operationId": id,
-            "tags": [operation.grpc.map_or(OF_HTTP, |grpc| grpc.service)],
+            "tags": [operation.grpc.map_or(HTTP_ONLY_TAG, |grpc| grpc.service)],
             "responses": self.responses(operation, route),
         });
         describe(&mut call, operation.about());
@@ -113,28 +119,28 @@ impl Schemas {
         if let Content::Json = content {
             let body = route.body.and_then(|body| operation.request.field(body));
             let schema = match body {
-                Some(field) => self.value(field, part),
-                None => self.message(operation.request, part),
+                Some(field) => self.value(field, direction),
+                None => self.message(operation.request, direction),
             };
             call["requestBody"] = json!({"content": {"application/json": {"schema": schema}}});
         } else {
-            let mut outside = named.clone();
+            let mut outside = path_params.clone();
             if let Content::Raw(field) = content {
                 call["requestBody"] = json!({"content": {"application/octet-stream": {}}});
                 outside.push(field.name);
             }
             let fields = operation.request.fields.iter();
-            let of_query = fields.filter(|field| !outside.contains(&field.name));
+            let in_query = fields.filter(|field| !outside.contains(&field.name));
             // Items are separated by commas.
-            parameters.extend(of_query.map(|field| {
-                json!({"name": field.name, "in": "query", "schema": self.value(field, part), "explode": false})
+            parameters.extend(in_query.map(|field| {
+                json!({"name": field.name, "in": "query", "schema": self.value(field, direction), "explode": false})
             }));
         }
-        let same = headers::of_request(operation.request);
-        parameters.extend(same.map(|(header, field)| {
+        let field_headers = headers::of_request(operation.request);
+        parameters.extend(field_headers.map(|(header, field)| {
             header_parameter(header, &format!("Alternative to `{}`.", field.name))
         }));
-        if http::may_be_known(operation, route) {
+        if http::is_conditional_get(operation, route) {
             let about = "ETags of cached copies. If one matches the record, the response is 304.";
             parameters.push(header_parameter("If-None-Match", about));
         }
@@ -143,62 +149,68 @@ impl Schemas {
     }
 
     fn responses(&mut self, operation: &Operation, route: &Route) -> Value {
-        let answer = operation.answer;
-        let schema = self.message(answer, Part::Answer);
-        let mut done = json!({
+        let response = operation.response;
+        let schema = self.message(response, Direction::Response);
+        let mut success = json!({
             "description": "Success.",
             "content": {"application/json": {"schema": schema}},
         });
         if http::raw(operation).is_some() {
-            done["content"]["application/octet-stream"] = json!({});
+            success["content"]["application/octet-stream"] = json!({});
         }
         if http::revision_of_record(operation, route).is_some() {
             let about =
                 "The revision of the record. A weak ETag does not change when a lease is extended.";
-            done["headers"] = json!({"ETag": {"schema": {"type": "string"}, "description": about}});
+            success["headers"] =
+                json!({"ETag": {"schema": {"type": "string"}, "description": about}});
         }
-        let refused = json!({"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}});
+        let error = json!({"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}});
         let mut responses = json!({
-            "default": {"description": "The request was rejected, or its outcome is unknown.", "content": refused},
+            "default": {"description": "The request was rejected, or its outcome is unknown.", "content": error},
         });
-        if answer.field("existed").is_some() {
-            responses["201"] = done.clone();
+        if response.field("existed").is_some() {
+            responses["201"] = success.clone();
             responses["201"]["description"] = "Created.".into();
         }
-        if http::may_be_known(operation, route) {
+        if http::is_conditional_get(operation, route) {
             let about = "Not modified.";
-            responses["304"] = json!({"description": about, "headers": done["headers"]});
+            responses["304"] = json!({"description": about, "headers": success["headers"]});
         }
-        responses["200"] = done;
+        responses["200"] = success;
         responses
     }
 
     /// Returns the schema of a message, or a reference to it.
-    fn message(&mut self, of: &'static Message, part: Part) -> Value {
-        if !part.is_whole(of) {
-            return self.members(of, part);
+    fn message(&mut self, of: &'static Message, direction: Direction) -> Value {
+        if !direction.is_shared(of) {
+            return self.properties(of, direction);
         }
         if !self.0.contains_key(of.name) {
-            let members = self.members(of, part);
-            self.0.insert(of.name.to_owned(), members);
+            let properties = self.properties(of, direction);
+            self.0.insert(of.name.to_owned(), properties);
         }
         json!({"$ref": format!("#/components/schemas/{}", of.name)})
     }
 
-    fn members(&mut self, of: &'static Message, part: Part) -> Value {
-        let (mut members, mut required) = (Map::new(), Vec::new());
+    fn properties(&mut self, of: &'static Message, direction: Direction) -> Value {
+        let (mut properties, mut required) = (Map::new(), Vec::new());
         for field in of.fields {
-            let is_leased = field.within.is_some() && LEASED.contains(&field.name);
-            let is_named = |name: &&str| *name == field.name || is_leased && LEASED.contains(name);
-            let is_required = match (part, &field.kind) {
-                (Part::Request { named }, _) if named.iter().any(is_named) => continue,
+            let is_leased = field.within.is_some() && LEASE_TARGETS.contains(&field.name);
+            let is_named =
+                |name: &&str| *name == field.name || is_leased && LEASE_TARGETS.contains(name);
+            let is_required = match (direction, &field.kind) {
+                (Direction::Request { path_params }, _) if path_params.iter().any(is_named) => {
+                    continue;
+                }
                 // Nothing can be done to a lease that is not fully named.
-                (Part::Request { .. }, _) => field.within.is_some() && !is_leased,
-                (Part::Answer, Kind::Bytes { .. }) => false,
-                (Part::Answer, Kind::Name(_)) => !MAY_LACK.contains(&(of.name, field.name)),
-                (Part::Answer, _) => !field.is_optional,
+                (Direction::Request { .. }, _) => field.within.is_some() && !is_leased,
+                (Direction::Response, Kind::Bytes { .. }) => false,
+                (Direction::Response, Kind::Name(_)) => {
+                    !OPTIONAL_ENUMS.contains(&(of.name, field.name))
+                }
+                (Direction::Response, _) => !field.is_optional,
             };
-            members.insert(field.name.to_owned(), self.value(field, part));
+            properties.insert(field.name.to_owned(), self.value(field, direction));
             if is_required {
                 required.push(field.name);
             }
@@ -207,12 +219,12 @@ impl Schemas {
                     "Alternative to `{}`: plain JSON instead of Base64.",
                     field.name
                 );
-                members.insert(plain.to_string(), json!({"description": about}));
+                properties.insert(plain.to_string(), json!({"description": about}));
             }
         }
         let mut schema = json!({
             "type": "object",
-            "properties": members,
+            "properties": properties,
         });
         if !required.is_empty() {
             schema["required"] = required.into();
@@ -225,7 +237,7 @@ impl Schemas {
         schema
     }
 
-    fn value(&mut self, field: &Field, part: Part) -> Value {
+    fn value(&mut self, field: &Field, direction: Direction) -> Value {
         let mut one = match &field.kind {
             Kind::Text => json!({"type": "string"}),
             Kind::Bytes { .. } => json!({"type": "string", "contentEncoding": "base64"}),
@@ -234,8 +246,10 @@ impl Schemas {
             Kind::Number { max } => json!({"type": "integer", "minimum": 0, "maximum": max}),
             Kind::Signed => json!({"type": "integer", "format": "int64"}),
             Kind::Token => json!({"type": "string", "pattern": "^[0-9]+$"}),
-            Kind::Name(names) => json!({"type": "string", "enum": names.all()}),
-            Kind::Message(index) => self.message(protocol::at(*index), part),
+            Kind::Name(path_param_names) => {
+                json!({"type": "string", "enum": path_param_names.all()})
+            }
+            Kind::Message(index) => self.message(protocol::at(*index), direction),
         };
         if field.is_list {
             one = json!({"type": "array", "items": one});
@@ -263,14 +277,14 @@ fn path_parameter(name: &str, request: &Message) -> Value {
     parameter
 }
 
-fn describe(part: &mut Value, about: &str) {
+fn describe(direction: &mut Value, about: &str) {
     if !about.is_empty() {
-        part["description"] = about.into();
+        direction["description"] = about.into();
     }
 }
 
 /// Returns the fields that a path names.
-fn names(path: &str) -> impl Iterator<Item = &str> {
+fn path_param_names(path: &str) -> impl Iterator<Item = &str> {
     let opened = path.split('{').skip(1);
     opened.filter_map(|rest| rest.split_once('}').map(|(name, _)| name))
 }

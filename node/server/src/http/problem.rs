@@ -6,18 +6,19 @@ use http::{HeaderName, HeaderValue, StatusCode};
 use prost::Message as _;
 use serde_json::{Map, Value};
 
-use crate::error::{ACCEPTED, DOMAIN, Problem};
-use crate::json::Shown;
+use crate::error::{ACCEPT_ENCODING_KEY, DOMAIN, Problem};
+use crate::json::JsonMessage;
 use crate::protocol;
 
 /// Facts that are headers of HTTP, too.
-const IN_HEADERS: [(&str, HeaderName); 2] = [("allow", ALLOW), (ACCEPTED, ACCEPT_ENCODING)];
+const IN_HEADERS: [(&str, HeaderName); 2] =
+    [("allow", ALLOW), (ACCEPT_ENCODING_KEY, ACCEPT_ENCODING)];
 
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
-        let (_, status, reason, title) = self.case.row();
-        let in_headers = self.facts.iter().filter_map(|(fact, value)| {
-            let (_, header) = IN_HEADERS.into_iter().find(|(name, _)| name == fact)?;
+        let (_, status, reason, title) = self.reason.row();
+        let in_headers = self.metadata.iter().filter_map(|(key, value)| {
+            let (_, header) = IN_HEADERS.into_iter().find(|(name, _)| name == key)?;
             Some((header, HeaderValue::from_str(value).ok()?))
         });
         let in_headers: Vec<_> = in_headers.collect();
@@ -27,24 +28,24 @@ impl IntoResponse for Problem {
         body.insert("status".into(), status.into());
         body.insert("detail".into(), self.detail.into());
         body.insert("reason".into(), reason.into());
-        for (name, value) in self.facts {
+        for (name, value) in self.metadata {
             body.insert(name.into(), value.into());
         }
         if let Some(record) = self.record {
             let encoded = record.encode_to_vec();
-            let shown = Shown::new(protocol::message("Record"), &encoded, true);
-            let shown = serde_json::to_value(shown).expect("records serialize to JSON");
-            body.insert("record".into(), shown);
+            let json = JsonMessage::new(protocol::message("Record"), &encoded, true);
+            let json = serde_json::to_value(json).expect("records serialize to JSON");
+            body.insert("record".into(), json);
         }
         let mut response = Response::new(Value::Object(body).to_string().into());
-        *response.status_mut() = self.case.status();
+        *response.status_mut() = self.reason.status();
         let headers = response.headers_mut();
         headers.insert(
             CONTENT_TYPE,
             HeaderValue::from_static("application/problem+json"),
         );
         headers.extend(in_headers);
-        if self.case.status() == StatusCode::UNAUTHORIZED {
+        if self.reason.status() == StatusCode::UNAUTHORIZED {
             headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
         if let Some(retry_after_ms) = self.retry_after_ms {

@@ -5,65 +5,65 @@
 use http::Method;
 use percent_encoding::percent_decode_str;
 
-use crate::error::{Case, Problem};
+use crate::error::{ApiResult, Problem, Reason};
 use crate::handlers::operations::{self, Operation, Route};
 
 /// An operation with what its path names.
-pub struct Found {
+pub struct RouteMatch {
     pub operation: &'static Operation,
     pub route: &'static Route,
-    pub named: Vec<(&'static str, String)>,
+    pub params: Vec<(&'static str, String)>,
 }
 
-pub fn route(method: &Method, path: &str) -> Result<Found, Problem> {
-    let (whole, split) = ((path, None), split(path));
+pub fn route(method: &Method, path: &str) -> ApiResult<RouteMatch> {
+    let (whole, with_verb) = ((path, None), split_verb(path));
     let forms = match *method == Method::POST {
-        true => &[split][..],
+        true => &[with_verb][..],
         // A name may hold a colon, so the whole path comes first. A few verbs are served to GET, too.
-        false => &[whole, split],
+        false => &[whole, with_verb],
     };
-    let mut served = Vec::new();
-    for &(noun, verb) in forms {
+    let mut methods = Vec::new();
+    for &(resource, verb) in forms {
         for (operation, route) in routes() {
-            let Some(named) = names(route.path, noun, verb) else {
+            let Some(params) = match_path(route.path, resource, verb) else {
                 continue;
             };
-            if is_served_by(method, &route.method) {
-                let named = named.into_iter().map(decode).collect::<Result<_, _>>()?;
-                return Ok(Found {
+            if method_matches(method, &route.method) {
+                let params = params.into_iter().map(decode).collect::<Result<_, _>>()?;
+                return Ok(RouteMatch {
                     operation,
                     route,
-                    named,
+                    params,
                 });
             }
-            served.push(&route.method);
+            methods.push(&route.method);
         }
     }
-    match served.is_empty() {
+    match methods.is_empty() {
         true => Err(Problem::new(
-            Case::PathNotFound,
+            Reason::PathNotFound,
             format!("no route matches {path}"),
         )),
-        false => Err(not_allowed(method, path, &served)),
+        false => Err(not_allowed(method, path, &methods)),
     }
 }
 
 /// HEAD is served like GET, without the body.
-pub fn is_served_by(method: &Method, served: &Method) -> bool {
-    method == served || (*method == Method::HEAD && *served == Method::GET)
+pub fn method_matches(method: &Method, expected: &Method) -> bool {
+    method == expected || (*method == Method::HEAD && *expected == Method::GET)
 }
 
 /// Returns the error for a path that serves other methods only.
-pub fn not_allowed(method: &Method, path: &str, served: &[&Method]) -> Problem {
-    let mut allowed: Vec<&str> = served.iter().map(|method| method.as_str()).collect();
-    if served.contains(&&Method::GET) {
+pub fn not_allowed(method: &Method, path: &str, methods: &[&Method]) -> Problem {
+    let mut allowed: Vec<&str> = methods.iter().map(|method| method.as_str()).collect();
+    if methods.contains(&&Method::GET) {
         allowed.push("HEAD");
     }
     allowed.sort_unstable();
     allowed.dedup();
     let allowed = allowed.join(", ");
     let detail = format!("{method} is not allowed on {path}; use {allowed}");
-    Problem::new(Case::MethodNotAllowed, detail).fact("allow", allowed)
+    Problem::new(Reason::MethodNotAllowed, detail).with("allow", allowed)
 }
 
 fn routes() -> impl Iterator<Item = (&'static Operation, &'static Route)> {
@@ -73,7 +73,7 @@ fn routes() -> impl Iterator<Item = (&'static Operation, &'static Route)> {
 
 /// Splits a path into what is before its verb, and the verb. The colon before the verb may be escaped. A colon
 /// in an earlier segment is none of a verb.
-fn split(path: &str) -> (&str, Option<&str>) {
+fn split_verb(path: &str) -> (&str, Option<&str>) {
     let colons = [":", "%3A", "%3a"].into_iter();
     let last = colons.filter_map(|colon| Some((path.rfind(colon)?, colon.len())));
     match last.max() {
@@ -83,30 +83,30 @@ fn split(path: &str) -> (&str, Option<&str>) {
 }
 
 /// Returns the names in a path, still escaped, if it has the form of `pattern`.
-fn names<'a>(
+fn match_path<'a>(
     pattern: &'static str,
-    noun: &'a str,
+    resource: &'a str,
     verb: Option<&str>,
 ) -> Option<Vec<(&'static str, &'a str)>> {
-    let (pattern, expected) = split(pattern);
+    let (pattern, expected) = split_verb(pattern);
     let segments = pattern.split('/').count();
-    if verb != expected || noun.splitn(segments, '/').count() != segments {
+    if verb != expected || resource.splitn(segments, '/').count() != segments {
         return None;
     }
-    let mut named = Vec::new();
+    let mut params = Vec::new();
     // The last segment takes the rest, which only the id of a task and the key of a record may have.
-    for (expected, found) in pattern.split('/').zip(noun.splitn(segments, '/')) {
+    for (expected, found) in pattern.split('/').zip(resource.splitn(segments, '/')) {
         match expected
             .strip_prefix('{')
             .and_then(|name| name.strip_suffix('}'))
         {
             Some(name) if found.contains('/') && !matches!(name, "id" | "key") => return None,
-            Some(name) => named.push((name, found)),
+            Some(name) => params.push((name, found)),
             None if is_literal(expected, found) => {}
             None => return None,
         }
     }
-    Some(named)
+    Some(params)
 }
 
 fn is_literal(expected: &str, found: &str) -> bool {
@@ -115,7 +115,7 @@ fn is_literal(expected: &str, found: &str) -> bool {
 
 /// Reads one name of a path. An empty one mostly comes from a script whose variable is not set. In a request, it would
 /// stand for everything that has such a name.
-fn decode((name, escaped): (&'static str, &str)) -> Result<(&'static str, String), Problem> {
+fn decode((name, escaped): (&'static str, &str)) -> ApiResult<(&'static str, String)> {
     match percent_decode_str(escaped).decode_utf8() {
         Ok(text) if text.is_empty() => Err(Problem::field(name, "must not be empty in the path")),
         Ok(text) => Ok((name, text.into_owned())),
@@ -134,22 +134,22 @@ mod tests {
     fn found(method: Method, path: &str) -> String {
         match route(&method, path) {
             Ok(found) => {
-                let named = found
-                    .named
+                let params = found
+                    .params
                     .iter()
                     .map(|(name, value)| format!(" {name}={value}"));
-                format!("{}{}", found.operation.name, named.collect::<String>())
+                format!("{}{}", found.operation.name, params.collect::<String>())
             }
             Err(problem) => {
-                let allow = problem.facts.iter().find(|(name, _)| *name == "allow");
+                let allow = problem.metadata.iter().find(|(name, _)| *name == "allow");
                 let allow = allow.map_or(String::new(), |(_, allow)| format!(" {allow}"));
-                format!("{}{allow}", problem.case.reason())
+                format!("{}{allow}", problem.reason.as_str())
             }
         }
     }
 
     #[test]
-    fn every_path_has_its_operation() {
+    fn paths_match_their_operations() {
         let in_queue = "/v1/namespaces/n/queues/q/tasks";
         let table = [
             (Method::POST, in_queue, "create namespace=n queue=q"),
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_is_the_rest_of_the_path_with_whatever_it_holds() {
+    fn an_id_is_the_rest_of_the_path() {
         let table = [
             ("a:complete", "a:complete"),
             ("a%3Acomplete", "a:complete"),
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn other_paths_and_methods_are_told_apart() {
+    fn unknown_paths_and_wrong_methods_have_different_errors() {
         let table = [
             (Method::GET, "/", "PATH_NOT_FOUND"),
             (Method::GET, "/v1/", "PATH_NOT_FOUND"),
@@ -342,18 +342,18 @@ mod tests {
 
     /// Tries each route with each of its names left out.
     #[test]
-    fn an_empty_name_in_a_path_is_refused_by_its_name() {
+    fn an_empty_path_parameter_is_rejected() {
         let mut tried = 0;
-        for (operation, served) in routes() {
-            let names = served.path.split('{').skip(1);
-            for name in names.filter_map(|rest| Some(rest.split_once('}')?.0)) {
-                let lacks_one = served.path.replace(&format!("{{{name}}}"), "");
+        for (operation, declared) in routes() {
+            let parts = declared.path.split('{').skip(1);
+            for name in parts.filter_map(|rest| Some(rest.split_once('}')?.0)) {
+                let lacks_one = declared.path.replace(&format!("{{{name}}}"), "");
                 let path = lacks_one.replace(['{', '}'], "");
-                let Err(problem) = route(&served.method, &path) else {
+                let Err(problem) = route(&declared.method, &path) else {
                     panic!("{} is served under {path}", operation.name);
                 };
-                assert_eq!(problem.case, Case::InvalidField, "{path}");
-                assert_eq!(problem.facts[0], ("field", name.to_owned()), "{path}");
+                assert_eq!(problem.reason, Reason::InvalidField, "{path}");
+                assert_eq!(problem.metadata[0], ("field", name.to_owned()), "{path}");
                 tried += 1;
             }
         }

@@ -7,23 +7,23 @@ pub const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// Replaces each escaped half of a surrogate pair by U+FFFD, or returns `None` if there is none. JavaScript
 /// writes such halves for a text that it has cut inside a character.
-pub fn whole_pairs(json: &[u8]) -> Option<Vec<u8>> {
-    let mut mended = None;
+pub fn replace_lone_surrogates(json: &[u8]) -> Option<Vec<u8>> {
+    let mut repaired = None;
     let mut at = 0;
     while let Some(escape) = json[at..].iter().position(|byte| *byte == b'\\') {
         at += escape;
         let escape_bytes = match (unit(json, at), unit(json, at + 6)) {
             (Some(0xd800..0xdc00), Some(0xdc00..0xe000)) => 12,
             (Some(0xd800..0xe000), _) => {
-                let mended = mended.get_or_insert_with(|| json.to_vec());
-                mended[at..at + 6].copy_from_slice(b"\\ufffd");
+                let repaired = repaired.get_or_insert_with(|| json.to_vec());
+                repaired[at..at + 6].copy_from_slice(b"\\ufffd");
                 6
             }
             _ => 2,
         };
         at = json.len().min(at + escape_bytes);
     }
-    mended
+    repaired
 }
 
 /// Returns the UTF-16 code unit of an escape.
@@ -55,8 +55,8 @@ fn cause(json: &[u8], line: usize, column: usize) -> Option<&'static str> {
         .split(|byte| *byte == b'\n')
         .nth(line.checked_sub(1)?)?;
     // The parser stops at the byte at fault or behind it.
-    let place = &line[column.saturating_sub(1).min(line.len())..];
-    match place.first()? {
+    let rest = &line[column.saturating_sub(1).min(line.len())..];
+    match rest.first()? {
         b'/' | b'#' => Some("JSON does not allow comments"),
         b'\'' => Some("JSON strings need double quotes"),
         _ => None,
@@ -68,11 +68,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn half_a_pair_becomes_a_replacement_character_and_all_else_stays() {
-        let mended =
-            |json: &str| whole_pairs(json.as_bytes()).map(|json| String::from_utf8(json).unwrap());
+    fn only_lone_surrogates_are_replaced() {
+        let repaired = |json: &str| {
+            replace_lone_surrogates(json.as_bytes()).map(|json| String::from_utf8(json).unwrap())
+        };
         for whole in ["", r"\", r"\u", r"\ud83d\ude00", r"\\ud83d", r"a\u00e9\n"] {
-            assert_eq!(mended(whole), None, "{whole}");
+            assert_eq!(repaired(whole), None, "{whole}");
         }
         for (half, expected) in [
             (r#"{"a": "x\ud83d"}"#, r#"{"a": "x\ufffd"}"#),
@@ -80,7 +81,7 @@ mod tests {
             (r"\ud83d\ud83d\ude00", r"\ufffd\ud83d\ude00"),
             (r"\\\uD83D\n", r"\\\ufffd\n"),
         ] {
-            assert_eq!(mended(half).as_deref(), Some(expected), "{half}");
+            assert_eq!(repaired(half).as_deref(), Some(expected), "{half}");
         }
     }
 }

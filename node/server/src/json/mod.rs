@@ -8,9 +8,9 @@ mod scalar;
 mod wire;
 mod write;
 
-pub use self::read::{Named, read, read_parameters, read_raw};
+pub use self::read::{PathParams, read, read_parameters, read_raw};
 pub use self::wire::{Value, fields, has, last_bytes, last_number};
-pub use self::write::Shown;
+pub use self::write::JsonMessage;
 
 use std::fmt;
 
@@ -20,9 +20,9 @@ use limits::JSON_DEPTH_MAX;
 
 /// Checks plain JSON more strictly than its grammar does, so that no answer that holds it is unreadable to
 /// some clients: nesting, size of numbers, and half surrogate pairs.
-fn check(text: &str) -> serde_json::Result<()> {
+fn check_portable(text: &str) -> serde_json::Result<()> {
     let mut json = serde_json::Deserializer::from_str(text);
-    Anything {
+    AnyValue {
         depth: JSON_DEPTH_MAX,
     }
     .deserialize(&mut json)?;
@@ -31,14 +31,14 @@ fn check(text: &str) -> serde_json::Result<()> {
 
 /// Any value, nested at most `depth` times.
 #[derive(Clone, Copy)]
-struct Anything {
+struct AnyValue {
     depth: usize,
 }
 
-impl Anything {
-    fn inner<E: Error>(self) -> Result<Anything, E> {
+impl AnyValue {
+    fn inner<E: Error>(self) -> Result<AnyValue, E> {
         match self.depth.checked_sub(1) {
-            Some(depth) => Ok(Anything { depth }),
+            Some(depth) => Ok(AnyValue { depth }),
             None => Err(E::custom(format!(
                 "nested deeper than {JSON_DEPTH_MAX} levels"
             ))),
@@ -46,7 +46,7 @@ impl Anything {
     }
 }
 
-impl<'de> DeserializeSeed<'de> for Anything {
+impl<'de> DeserializeSeed<'de> for AnyValue {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<(), D::Error> {
@@ -54,7 +54,7 @@ impl<'de> DeserializeSeed<'de> for Anything {
     }
 }
 
-impl<'de> Visitor<'de> for Anything {
+impl<'de> Visitor<'de> for AnyValue {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -106,7 +106,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::error::Problem;
+    use crate::error::ApiResult;
     use crate::protocol::{Field, Kind, Message};
 
     /// A message with numbers that have a sign, in each kind of field.
@@ -155,32 +155,32 @@ mod tests {
         ],
     };
 
-    fn sample_of(json: &str) -> Result<Sample, Problem> {
+    fn sample_of(json: &str) -> ApiResult<Sample> {
         let read = read(&SAMPLE, None, &[], json.as_bytes());
         let encoded = read?;
         Ok(Sample::decode(&encoded[..]).unwrap())
     }
 
     #[test]
-    fn numbers_with_a_sign_are_read_and_written() {
+    fn signed_integers_round_trip() {
         let full = Sample {
             by: i64::MIN,
             max: Some(-1),
             added: vec![0, 1, -1, i64::MAX],
         };
         let encoded = full.encode_to_vec();
-        let shown = serde_json::to_value(Shown::new(&SAMPLE, &encoded, true)).unwrap();
+        let written = serde_json::to_value(JsonMessage::new(&SAMPLE, &encoded, true)).unwrap();
         let expected = json!({
             "by": i64::MIN, "max": -1, "added": [0, 1, -1, i64::MAX],
         });
-        assert_eq!(shown, expected);
-        assert_eq!(sample_of(&shown.to_string()), Ok(full));
-        let empty = serde_json::to_value(Shown::new(&SAMPLE, &[], true)).unwrap();
+        assert_eq!(written, expected);
+        assert_eq!(sample_of(&written.to_string()), Ok(full));
+        let empty = serde_json::to_value(JsonMessage::new(&SAMPLE, &[], true)).unwrap();
         assert_eq!(empty, json!({"by": 0, "added": []}));
     }
 
     #[test]
-    fn numbers_with_a_sign_are_read_in_every_form() {
+    fn signed_integers_are_read_in_every_form() {
         for form in ["-5", "-5.0", r#""-5""#, r#""-5.0""#, "-0.5e1"] {
             let read = sample_of(&format!(r#"{{"by": {form}, "max": null}}"#));
             let expected = Sample {
@@ -202,16 +202,16 @@ mod tests {
     }
 
     #[test]
-    fn plain_json_that_some_clients_cannot_read_is_found() {
+    fn non_portable_json_is_rejected() {
         let nested = |depth: usize| "[".repeat(depth) + &"]".repeat(depth);
-        for sound in [
+        for valid in [
             r#"{"a": [1, -2.5e3, "\ud83d\ude00", null, true]}"#,
             &nested(50),
         ] {
-            check(sound).unwrap();
+            check_portable(valid).unwrap();
         }
-        for unsound in [r#""\ud83d""#, "1e999", "{} {}", "{", &nested(51)] {
-            assert!(check(unsound).is_err(), "{unsound}");
+        for invalid in [r#""\ud83d""#, "1e999", "{} {}", "{", &nested(51)] {
+            assert!(check_portable(invalid).is_err(), "{invalid}");
         }
     }
 }

@@ -12,30 +12,30 @@ use serde::de::value::Error as ParameterError;
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::check;
-use super::malformed::{self, BYTE_ORDER_MARK, whole_pairs};
+use super::check_portable;
+use super::malformed::{self, BYTE_ORDER_MARK, replace_lone_surrogates};
 use super::scalar::Scalar;
 use super::wire::Value;
-use crate::error::Problem;
+use crate::error::{ApiResult, Problem};
 use crate::protocol::{self, Field, Kind, Message};
 use limits::BATCH_ITEMS_MAX;
 
 /// The fields that the path names, with their values. Each message that has such a field gets the value, and
 /// a body must not name the field.
-pub type Named = [(&'static str, String)];
+pub type PathParams = [(&'static str, String)];
 
 /// Reads a body. It holds the message `of`, or only its field `body` if there is one. An empty body is an
 /// empty object.
 pub fn read(
-    of: &'static Message,
+    schema: &'static Message,
     body: Option<&'static str>,
-    named: &Named,
+    params: &PathParams,
     json: &[u8],
-) -> Result<Vec<u8>, Problem> {
+) -> ApiResult<Vec<u8>> {
     let json = json.strip_prefix(BYTE_ORDER_MARK).unwrap_or(json);
     let json = if json.is_empty() { b"{}" } else { json };
-    let Some(field) = body.and_then(|body| of.field(body)) else {
-        return object(of, named, json);
+    let Some(field) = body.and_then(|body| schema.field(body)) else {
+        return object(schema, params, json);
     };
     let Kind::Message(index) = field.kind else {
         panic!(
@@ -43,45 +43,48 @@ pub fn read(
             field.name
         )
     };
-    let inner = object(protocol::at(index), named, json)?;
+    let inner = object(protocol::at(index), params, json)?;
     let mut out = Vec::with_capacity(inner.len() + 256);
-    put_named(of, named, &mut out);
+    put_params(schema, params, &mut out);
     field.put(Value::Bytes(&inner), &mut out);
     Ok(out)
 }
 
 /// Reads a message of which the body is one field, byte by byte. All others are in the path and in the query.
 pub fn read_raw(
-    of: &'static Message,
+    schema: &'static Message,
     field: &'static Field,
-    named: &Named,
+    params: &PathParams,
     query: &[(String, String)],
     body: &[u8],
-) -> Result<Vec<u8>, Problem> {
-    if query
-        .iter()
-        .any(|(name, _)| of.field(name).is_some_and(|of| of.number == field.number))
-    {
+) -> ApiResult<Vec<u8>> {
+    if query.iter().any(|(name, _)| {
+        schema
+            .field(name)
+            .is_some_and(|schema| schema.number == field.number)
+    }) {
         return Err(Problem::field(
             field.name,
             "must be sent as the request body",
         ));
     }
-    let mut out = read_parameters(of, named, query)?;
+    let mut out = read_parameters(schema, params, query)?;
     field.put(Value::Bytes(body), &mut out);
     Ok(out)
 }
 
 /// Reads a message whose fields are in the path and in the query. A flag without a value is set.
 pub fn read_parameters(
-    of: &'static Message,
-    named: &Named,
+    schema: &'static Message,
+    params: &PathParams,
     query: &[(String, String)],
-) -> Result<Vec<u8>, Problem> {
+) -> ApiResult<Vec<u8>> {
     let mut out = Vec::new();
-    put_named(of, named, &mut out);
+    put_params(schema, params, &mut out);
     for (name, text) in query {
-        let field = of.field(name).filter(|field| !is_named(named, field));
+        let field = schema
+            .field(name)
+            .filter(|field| !is_in_path(params, field));
         let Some(field) = field else {
             return Err(Problem::field(name, "is not a parameter of this path"));
         };
@@ -99,30 +102,36 @@ pub fn read_parameters(
     Ok(out)
 }
 
-fn is_named(named: &Named, field: &Field) -> bool {
-    named.iter().any(|(name, _)| *name == field.name)
+fn is_in_path(params: &PathParams, field: &Field) -> bool {
+    params.iter().any(|(name, _)| *name == field.name)
 }
 
-fn put_named(of: &Message, named: &Named, out: &mut Vec<u8>) {
-    for (name, value) in named {
-        if let Some(field) = of.field(name) {
+fn put_params(schema: &Message, params: &PathParams, out: &mut Vec<u8>) {
+    for (name, value) in params {
+        if let Some(field) = schema.field(name) {
             field.put(Value::Bytes(value.as_bytes()), out);
         }
     }
 }
 
 /// Parses an object. One that fails is parsed again if it has halves of surrogate pairs to mend.
-fn object(of: &'static Message, named: &Named, json: &[u8]) -> Result<Vec<u8>, Problem> {
-    parse(of, named, json).or_else(|problem| parse(of, named, &whole_pairs(json).ok_or(problem)?))
+fn object(schema: &'static Message, params: &PathParams, json: &[u8]) -> ApiResult<Vec<u8>> {
+    parse(schema, params, json).or_else(|problem| {
+        parse(
+            schema,
+            params,
+            &replace_lone_surrogates(json).ok_or(problem)?,
+        )
+    })
 }
 
-fn parse(of: &'static Message, named: &Named, json: &[u8]) -> Result<Vec<u8>, Problem> {
+fn parse(schema: &'static Message, params: &PathParams, json: &[u8]) -> ApiResult<Vec<u8>> {
     let mut out = Vec::new();
     let mut track = serde_path_to_error::Track::new();
     let mut reader = serde_json::Deserializer::from_slice(json);
     let message = Object {
-        of,
-        named,
+        schema,
+        params,
         out: &mut out,
     };
     let tracked = serde_path_to_error::Deserializer::new(&mut reader, &mut track);
@@ -133,8 +142,8 @@ fn parse(of: &'static Message, named: &Named, json: &[u8]) -> Result<Vec<u8>, Pr
 }
 
 struct Object<'a> {
-    of: &'static Message,
-    named: &'a Named,
+    schema: &'static Message,
+    params: &'a PathParams,
     out: &'a mut Vec<u8>,
 }
 
@@ -153,21 +162,25 @@ impl<'de> Visitor<'de> for Object<'_> {
         f.write_str("an object")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<(), A::Error> {
-        let Object { of, named, out } = self;
-        put_named(of, named, out);
+    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<(), A::Error> {
+        let Object {
+            schema,
+            params,
+            out,
+        } = self;
+        put_params(schema, params, out);
         let mut given: Vec<&Field> = Vec::new();
         let mut is_plain = false;
-        while let Some(member) = members.next_key_seed(MemberOf { of, named })? {
-            let (Member::Field(field) | Member::Plain(field)) = member else {
-                return Err(A::Error::custom(format!("expected {}", names_of(of))));
+        while let Some(key) = entries.next_key_seed(KeyOf { schema, params })? {
+            let (Key::Field(field) | Key::Plain(field)) = key else {
+                return Err(A::Error::custom(format!("expected {}", names_of(schema))));
             };
-            let is_given = match member {
-                Member::Plain(_) => {
-                    is_plain = members.next_value_seed(Plain { field, out })?;
+            let is_given = match key {
+                Key::Plain(_) => {
+                    is_plain = entries.next_value_seed(Plain { field, out })?;
                     is_plain
                 }
-                _ => members.next_value_seed(Optional(Item { field, named, out }))?,
+                _ => entries.next_value_seed(Optional(Item { field, params, out }))?,
             };
             if !is_given {
                 continue;
@@ -175,12 +188,12 @@ impl<'de> Visitor<'de> for Object<'_> {
             if given.iter().any(|before| std::ptr::eq(*before, field)) {
                 return Err(A::Error::custom(format!("{} is given twice", field.name)));
             }
-            if of.is_choice && !given.is_empty() {
+            if schema.is_choice && !given.is_empty() {
                 return Err(A::Error::custom("only one of the fields may be set"));
             }
             given.push(field);
         }
-        for field in of.fields {
+        for field in schema.fields {
             let is_given = given.iter().any(|before| std::ptr::eq(*before, field));
             if field.is_required && !is_given {
                 return Err(A::Error::custom(format!("missing field `{}`", field.name)));
@@ -193,54 +206,54 @@ impl<'de> Visitor<'de> for Object<'_> {
     }
 }
 
-fn names_of(of: &Message) -> String {
-    let names: Vec<&str> = of.fields.iter().map(|field| field.name).collect();
+fn names_of(schema: &Message) -> String {
+    let names: Vec<&str> = schema.fields.iter().map(|field| field.name).collect();
     format!("one of {}", names.join(", "))
 }
 
 #[derive(Clone, Copy)]
-enum Member {
+enum Key {
     Field(&'static Field),
     /// Plain JSON instead of the field's bytes.
     Plain(&'static Field),
     Unknown,
 }
 
-struct MemberOf<'a> {
-    of: &'static Message,
-    named: &'a Named,
+struct KeyOf<'a> {
+    schema: &'static Message,
+    params: &'a PathParams,
 }
 
-impl<'de> DeserializeSeed<'de> for MemberOf<'_> {
-    type Value = Member;
+impl<'de> DeserializeSeed<'de> for KeyOf<'_> {
+    type Value = Key;
 
-    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Member, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Key, D::Error> {
         from.deserialize_str(self)
     }
 }
 
-impl Visitor<'_> for MemberOf<'_> {
-    type Value = Member;
+impl Visitor<'_> for KeyOf<'_> {
+    type Value = Key;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&names_of(self.of))
+        f.write_str(&names_of(self.schema))
     }
 
     /// An error here is about the member. One of several choices is not a member but missing, so the caller
     /// says so.
-    fn visit_str<E: Error>(self, name: &str) -> Result<Member, E> {
-        if let Some(field) = self.of.field(name) {
-            return match is_named(self.named, field) {
+    fn visit_str<E: Error>(self, name: &str) -> Result<Key, E> {
+        if let Some(field) = self.schema.field(name) {
+            return match is_in_path(self.params, field) {
                 true => Err(E::custom("already set by the path")),
-                false => Ok(Member::Field(field)),
+                false => Ok(Key::Field(field)),
             };
         }
-        match self.of.field_of_plain(name) {
-            Some(field) => Ok(Member::Plain(field)),
-            None if self.of.is_choice => Ok(Member::Unknown),
+        match self.schema.field_of_plain(name) {
+            Some(field) => Ok(Key::Plain(field)),
+            None if self.schema.is_choice => Ok(Key::Unknown),
             None => Err(E::custom(format!(
                 "unknown field, expected {}",
-                names_of(self.of)
+                names_of(self.schema)
             ))),
         }
     }
@@ -259,11 +272,11 @@ impl<'de> DeserializeSeed<'de> for Plain<'_> {
         let Some(json) = Option::<&RawValue>::deserialize(from)? else {
             return Ok(false);
         };
-        if let Err(error) = check(json.get()) {
+        if let Err(error) = check_portable(json.get()) {
             // The place in the error is one in this value alone.
-            let said = error.to_string();
-            let (said, _) = said.split_once(" at line ").unwrap_or((&said, ""));
-            return Err(D::Error::custom(said));
+            let text = error.to_string();
+            let (text, _) = text.split_once(" at line ").unwrap_or((&text, ""));
+            return Err(D::Error::custom(text));
         }
         self.field
             .put(Value::Bytes(json.get().as_bytes()), self.out);
@@ -306,7 +319,7 @@ impl<'de> Visitor<'de> for Optional<'_> {
 /// One value of a field. As a visitor, all values of a list.
 struct Item<'a> {
     field: &'static Field,
-    named: &'a Named,
+    params: &'a PathParams,
     out: &'a mut Vec<u8>,
 }
 
@@ -314,14 +327,14 @@ impl<'de> DeserializeSeed<'de> for Item<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<(), D::Error> {
-        let Item { field, named, out } = self;
+        let Item { field, params, out } = self;
         let Kind::Message(index) = field.kind else {
             return from.deserialize_any(Scalar { field, out });
         };
         let mut inner = Vec::new();
         let message = Object {
-            of: protocol::at(index),
-            named,
+            schema: protocol::at(index),
+            params,
             out: &mut inner,
         };
         message.deserialize(from)?;
@@ -340,9 +353,9 @@ impl<'de> Visitor<'de> for Item<'_> {
     /// Keeps one item more than a request may have, which is enough to refuse it: an item of a few bytes can
     /// take a hundred bytes in memory.
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
-        let Item { field, named, out } = self;
+        let Item { field, params, out } = self;
         for _ in 0..=BATCH_ITEMS_MAX {
-            let item = Item { field, named, out };
+            let item = Item { field, params, out };
             if items.next_element_seed(item)?.is_none() {
                 return Ok(());
             }
@@ -358,20 +371,20 @@ mod tests {
     use taskstore_api::v1;
 
     use super::*;
-    use crate::json::Shown;
+    use crate::json::JsonMessage;
 
     #[test]
-    fn of_a_batch_no_more_is_kept_than_shows_that_it_is_too_large() {
+    fn an_oversized_batch_keeps_only_one_item_over_the_limit() {
         let many = "{},".repeat(100 * BATCH_ITEMS_MAX);
         let body = format!("{{\"tasks\": [{many}{{}}]}}");
-        let of = protocol::message("CreateBatchRequest");
-        let encoded = read(of, None, &[], body.as_bytes()).unwrap();
+        let schema = protocol::message("CreateBatchRequest");
+        let encoded = read(schema, None, &[], body.as_bytes()).unwrap();
         let read = v1::CreateBatchRequest::decode(&encoded[..]).unwrap();
         assert_eq!(read.tasks.len(), BATCH_ITEMS_MAX + 1);
     }
 
     #[test]
-    fn a_message_that_was_written_reads_as_the_same() {
+    fn messages_round_trip() {
         let fail = v1::FailRequest {
             lease: Some(v1::Lease {
                 namespace: "n".into(),
@@ -395,12 +408,12 @@ mod tests {
         let batch = v1::SettleBatchRequest {
             settles: settles.into(),
         };
-        let (of, encoded) = (
+        let (schema, encoded) = (
             protocol::message("SettleBatchRequest"),
             batch.encode_to_vec(),
         );
-        let json = serde_json::to_vec(&Shown::new(of, &encoded, true)).unwrap();
-        let again = read(of, None, &[], &json).unwrap();
+        let json = serde_json::to_vec(&JsonMessage::new(schema, &encoded, true)).unwrap();
+        let again = read(schema, None, &[], &json).unwrap();
         assert_eq!(v1::SettleBatchRequest::decode(&again[..]), Ok(batch));
     }
 }

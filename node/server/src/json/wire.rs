@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_are_found_as_prost_writes_them_and_understood_by_it() {
+    fn the_encoding_matches_prost() {
         let lease = v1::Lease {
             namespace: "n".into(),
             id: "t".into(),

@@ -7,22 +7,22 @@ use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
 use serde_json::value::RawValue;
 
-use super::check;
+use super::check_portable;
 use super::wire::{self, Value, last_bytes, values};
 use crate::protocol::{self, Field, Kind, Message};
 
 /// A message as JSON.
 #[derive(Clone, Copy)]
-pub struct Shown<'a> {
+pub struct JsonMessage<'a> {
     of: &'static Message,
     encoded: &'a [u8],
     /// Whether the message has its fields of bytes. A task has them in the FULL view alone.
     with_bytes: bool,
 }
 
-impl<'a> Shown<'a> {
-    pub fn new(of: &'static Message, encoded: &'a [u8], with_bytes: bool) -> Shown<'a> {
-        Shown {
+impl<'a> JsonMessage<'a> {
+    pub fn new(of: &'static Message, encoded: &'a [u8], with_bytes: bool) -> JsonMessage<'a> {
+        JsonMessage {
             of,
             encoded,
             with_bytes,
@@ -43,8 +43,8 @@ impl<'a> Shown<'a> {
             std::str::from_utf8(last_bytes(self.encoded, field.number)).is_ok_and(is_json)
         });
         let text = std::str::from_utf8(bytes).ok()?;
-        let is_sound = is_json && check(text).is_ok();
-        is_sound.then(|| serde_json::from_str(text).ok())?
+        let is_portable = is_json && check_portable(text).is_ok();
+        is_portable.then(|| serde_json::from_str(text).ok())?
     }
 }
 
@@ -54,7 +54,7 @@ fn is_json(content_type: &str) -> bool {
     essence == "application/json" || essence == "text/json" || essence.ends_with("+json")
 }
 
-impl Serialize for Shown<'_> {
+impl Serialize for JsonMessage<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let of = *self;
         let mut object = serializer.serialize_map(None)?;
@@ -86,7 +86,7 @@ impl Serialize for Shown<'_> {
 
 /// The values of a list.
 struct Items<'a> {
-    of: Shown<'a>,
+    of: JsonMessage<'a>,
     field: &'static Field,
 }
 
@@ -116,7 +116,7 @@ fn numbers(value: Value<'_>) -> impl Iterator<Item = Value<'_>> {
 
 /// One value of a field. Without a value, the field has its default.
 struct Item<'a> {
-    of: Shown<'a>,
+    of: JsonMessage<'a>,
     field: &'static Field,
     value: Option<Value<'a>>,
 }
@@ -140,7 +140,8 @@ impl Serialize for Item<'_> {
                 None => serializer.serialize_u64(number),
             },
             Kind::Message(index) => {
-                Shown::new(protocol::at(*index), bytes, self.of.with_bytes).serialize(serializer)
+                JsonMessage::new(protocol::at(*index), bytes, self.of.with_bytes)
+                    .serialize(serializer)
             }
         }
     }
@@ -154,13 +155,13 @@ mod tests {
 
     use super::*;
 
-    fn shown(name: &str, encoded: Vec<u8>) -> Value {
-        let shown = Shown::new(protocol::message(name), &encoded, true);
-        serde_json::to_value(shown).unwrap()
+    fn to_json(name: &str, encoded: Vec<u8>) -> Value {
+        let to_json = JsonMessage::new(protocol::message(name), &encoded, true);
+        serde_json::to_value(to_json).unwrap()
     }
 
     #[test]
-    fn each_kind_of_field_has_its_form() {
+    fn every_field_type_has_its_json_form() {
         let list = v1::ListRequest {
             states: vec![3, 2, 99],
             page_size: 7,
@@ -170,14 +171,14 @@ mod tests {
             "namespace": "", "queue": "", "states": ["RUNNING", "AVAILABLE", 99],
             "page_size": 7, "page_token": "", "labels": [],
         });
-        assert_eq!(shown("ListRequest", list.encode_to_vec()), expected);
+        assert_eq!(to_json("ListRequest", list.encode_to_vec()), expected);
         // The lease on a record has ended, which has no state.
         let released = v1::SettleResponse {
             revision: 7,
             ..Default::default()
         };
         assert_eq!(
-            shown("SettleResponse", released.encode_to_vec()),
+            to_json("SettleResponse", released.encode_to_vec()),
             json!({"revision": "7"})
         );
         let fail = v1::FailRequest {
@@ -198,11 +199,14 @@ mod tests {
         });
         let batch = v1::SettleBatchRequest { settles };
         let expected = json!({"settles": [{"fail": fail}]});
-        assert_eq!(shown("SettleBatchRequest", batch.encode_to_vec()), expected);
+        assert_eq!(
+            to_json("SettleBatchRequest", batch.encode_to_vec()),
+            expected
+        );
     }
 
     #[test]
-    fn bytes_that_are_json_stand_there_as_json_too() {
+    fn json_bytes_are_also_written_as_plain_json() {
         let of = |content_type: &str, payload: &'static str| {
             let task = v1::Task {
                 content_type: content_type.into(),
@@ -210,7 +214,7 @@ mod tests {
                 result: "[]".into(),
                 ..Default::default()
             };
-            shown("Task", task.encode_to_vec())
+            to_json("Task", task.encode_to_vec())
         };
         let task = of("application/json; charset=utf-8", r#" {"a": 1} "#);
         assert_eq!(task["json"], json!({"a": 1}));

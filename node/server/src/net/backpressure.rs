@@ -13,14 +13,14 @@ use bytes::Bytes;
 use http::HeaderMap;
 use http_body::{Frame, SizeHint};
 
-use super::connection::OfConnection;
-use crate::error::{Case, Problem};
+use super::connection::ConnectionState;
+use crate::error::{ApiResult, Problem, Reason};
 use limits::{UNREAD_BYTES_MAX, UNREAD_CONNECTION_BYTES_MAX};
 
 /// A connection that reads nothing of its answers for this long is closed.
-pub const STANDSTILL: Duration = Duration::from_secs(30);
+pub const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// An answer is sent in pieces of this size. Each piece that is sent shows that the connection still reads.
-pub const PIECE_BYTES: usize = 64 << 10;
+pub const CHUNK_BYTES: usize = 64 << 10;
 /// An answer up to this size is always sent, because only the answer tells the caller that a change was made.
 const SMALL_BYTES: usize = 16 << 10;
 /// Retry advice, in milliseconds. Other answers may be read by then.
@@ -28,95 +28,99 @@ const RETRY_MS: u64 = 1_000;
 
 /// Bytes of all unread answers of one port.
 #[derive(Clone, Default)]
-pub struct Unread(Arc<AtomicUsize>);
+pub struct ResponseBudget(Arc<AtomicUsize>);
 
 /// The memory that one answer takes. Its pieces share one buffer, which is freed when the last of them is
 /// sent or dropped.
-pub struct Room {
+pub struct ResponsePermit {
     bytes: usize,
-    all: Unread,
-    connection: Arc<OfConnection>,
+    all: ResponseBudget,
+    connection: Arc<ConnectionState>,
 }
 
-impl Room {
-    fn is_left(all: &Unread, connection: &OfConnection) -> bool {
+impl ResponsePermit {
+    fn is_available(all: &ResponseBudget, connection: &ConnectionState) -> bool {
         all.0.load(Ordering::Relaxed) < UNREAD_BYTES_MAX
             && connection.unread_bytes.load(Ordering::Relaxed) < UNREAD_CONNECTION_BYTES_MAX
     }
 
     /// Returns `None` if the limits leave no room for `bytes`.
-    fn take(bytes: usize, all: &Unread, connection: &Arc<OfConnection>) -> Option<Room> {
-        let of_all = all.0.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        let of_connection = connection.unread_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        let room = Room {
+    fn take(
+        bytes: usize,
+        all: &ResponseBudget,
+        connection: &Arc<ConnectionState>,
+    ) -> Option<ResponsePermit> {
+        let total = all.0.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        let per_connection = connection.unread_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        let permit = ResponsePermit {
             bytes,
             all: all.clone(),
             connection: connection.clone(),
         };
-        let fits = of_all <= UNREAD_BYTES_MAX && of_connection <= UNREAD_CONNECTION_BYTES_MAX;
-        (fits || bytes <= SMALL_BYTES).then_some(room)
+        let fits = total <= UNREAD_BYTES_MAX && per_connection <= UNREAD_CONNECTION_BYTES_MAX;
+        (fits || bytes <= SMALL_BYTES).then_some(permit)
     }
 
     /// Adds the memory of another answer of the same connection, which is sent together with this one.
-    pub fn join(&mut self, mut other: Room) {
+    pub fn join(&mut self, mut other: ResponsePermit) {
         self.bytes += std::mem::take(&mut other.bytes);
     }
 }
 
-impl Drop for Room {
+impl Drop for ResponsePermit {
     fn drop(&mut self) {
         self.all.0.fetch_sub(self.bytes, Ordering::Relaxed);
-        let of_connection = &self.connection.unread_bytes;
-        of_connection.fetch_sub(self.bytes, Ordering::Relaxed);
+        let per_connection = &self.connection.unread_bytes;
+        per_connection.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
-struct Piece {
+struct Chunk {
     bytes: Bytes,
-    room: Arc<Room>,
+    permit: Arc<ResponsePermit>,
 }
 
-impl AsRef<[u8]> for Piece {
+impl AsRef<[u8]> for Chunk {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
 }
 
-impl Drop for Piece {
+impl Drop for Chunk {
     fn drop(&mut self) {
-        let taken = &self.room.connection.pieces_taken;
+        let taken = &self.permit.connection.chunks_sent;
         taken.fetch_add(1, Ordering::Relaxed);
     }
 }
 
 /// An answer on its way out.
-pub struct Answer {
+pub struct ResponseBody {
     rest: Bytes,
-    room: Arc<Room>,
+    permit: Arc<ResponsePermit>,
     trailers: Option<HeaderMap>,
 }
 
-impl Answer {
-    pub fn new(bytes: Bytes, room: Room, trailers: Option<HeaderMap>) -> Answer {
-        Answer {
+impl ResponseBody {
+    pub fn new(bytes: Bytes, permit: ResponsePermit, trailers: Option<HeaderMap>) -> ResponseBody {
+        ResponseBody {
             rest: bytes,
-            room: Arc::new(room),
+            permit: Arc::new(permit),
             trailers,
         }
     }
 
     /// Returns the next piece, or none after the last one.
-    pub fn piece(&mut self) -> Option<Bytes> {
+    pub fn chunk(&mut self) -> Option<Bytes> {
         if self.rest.is_empty() {
             return None;
         }
-        let bytes = self.rest.split_to(self.rest.len().min(PIECE_BYTES));
-        let room = self.room.clone();
-        Some(Bytes::from_owner(Piece { bytes, room }))
+        let bytes = self.rest.split_to(self.rest.len().min(CHUNK_BYTES));
+        let permit = self.permit.clone();
+        Some(Bytes::from_owner(Chunk { bytes, permit }))
     }
 }
 
-impl http_body::Body for Answer {
+impl http_body::Body for ResponseBody {
     type Data = Bytes;
     type Error = Infallible;
 
@@ -124,8 +128,8 @@ impl http_body::Body for Answer {
         mut self: Pin<&mut Self>,
         _: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        let frame = match self.piece() {
-            Some(piece) => Some(Frame::data(piece)),
+        let frame = match self.chunk() {
+            Some(chunk) => Some(Frame::data(chunk)),
             None => self.trailers.take().map(Frame::trailers),
         };
         Poll::Ready(frame.map(Ok))
@@ -144,13 +148,13 @@ impl http_body::Body for Answer {
     }
 }
 
-impl Unread {
+impl ResponseBudget {
     /// Refuses a request that may have a long answer while there is no room for one. Requests that are about one
     /// task are always served, so that a client that reads no answers cannot keep others from settling.
-    pub fn admit(&self, is_brief: bool, connection: &OfConnection) -> Result<(), Problem> {
-        match is_brief || Room::is_left(self, connection) {
+    pub fn admit(&self, has_small_response: bool, connection: &ConnectionState) -> ApiResult<()> {
+        match has_small_response || ResponsePermit::is_available(self, connection) {
             true => Ok(()),
-            false => Err(over(Case::Quota)),
+            false => Err(limit_exceeded(Reason::Quota)),
         }
     }
 
@@ -160,25 +164,25 @@ impl Unread {
         &self,
         bytes: usize,
         is_read: bool,
-        connection: &Arc<OfConnection>,
-    ) -> Result<Room, Problem> {
-        let room = Room::take(bytes, self, connection);
-        connection.answered.notify_one();
-        room.ok_or_else(|| {
-            over(match is_read {
-                true => Case::Quota,
-                false => Case::OutcomeUnknown,
+        connection: &Arc<ConnectionState>,
+    ) -> ApiResult<ResponsePermit> {
+        let permit = ResponsePermit::take(bytes, self, connection);
+        connection.response_queued.notify_one();
+        permit.ok_or_else(|| {
+            limit_exceeded(match is_read {
+                true => Reason::Quota,
+                false => Reason::OutcomeUnknown,
             })
         })
     }
 }
 
-fn over(case: Case) -> Problem {
+fn limit_exceeded(reason: Reason) -> Problem {
     let bound = format!(
         "limit exceeded: {UNREAD_CONNECTION_BYTES_MAX} bytes of unread responses per connection, \
          {UNREAD_BYTES_MAX} in total"
     );
-    Problem::new(case, bound).retry_after_ms(RETRY_MS)
+    Problem::new(reason, bound).retry_after_ms(RETRY_MS)
 }
 
 #[cfg(test)]
@@ -186,34 +190,37 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_connection_stands_still_that_has_answers_and_takes_nothing() {
-        let (all, connection) = (Unread::default(), Arc::new(OfConnection::default()));
-        let room = Room::take(2 * PIECE_BYTES, &all, &connection).expect("room");
-        let mut answer = Answer::new(vec![7; 2 * PIECE_BYTES].into(), room, None);
-        connection.answered.notify_one();
-        let mut stands_still = Box::pin(connection.stands_still(Duration::ZERO));
-        assert!(futures::poll!(&mut stands_still).is_pending());
+    async fn a_connection_that_reads_nothing_is_stalled() {
+        let (all, connection) = (
+            ResponseBudget::default(),
+            Arc::new(ConnectionState::default()),
+        );
+        let permit = ResponsePermit::take(2 * CHUNK_BYTES, &all, &connection).expect("room");
+        let mut response = ResponseBody::new(vec![7; 2 * CHUNK_BYTES].into(), permit, None);
+        connection.response_queued.notify_one();
+        let mut stalled = Box::pin(connection.stalled(Duration::ZERO));
+        assert!(futures::poll!(&mut stalled).is_pending());
         // This piece is sent while the connection is watched.
-        drop(answer.piece());
+        drop(response.chunk());
         tokio::time::sleep(Duration::from_millis(2)).await;
-        assert!(futures::poll!(&mut stands_still).is_pending());
-        stands_still.await;
+        assert!(futures::poll!(&mut stalled).is_pending());
+        stalled.await;
         // The pieces share one buffer, so a piece that was sent frees nothing.
-        assert_eq!(all.0.load(Ordering::Relaxed), 2 * PIECE_BYTES);
-        drop(answer);
+        assert_eq!(all.0.load(Ordering::Relaxed), 2 * CHUNK_BYTES);
+        drop(response);
         assert_eq!(all.0.load(Ordering::Relaxed), 0);
-        connection.answered.notify_one();
-        let mut rests = Box::pin(connection.stands_still(Duration::ZERO));
-        assert!(futures::poll!(&mut rests).is_pending());
+        connection.response_queued.notify_one();
+        let mut idle = Box::pin(connection.stalled(Duration::ZERO));
+        assert!(futures::poll!(&mut idle).is_pending());
         tokio::time::sleep(Duration::from_millis(2)).await;
-        assert!(futures::poll!(&mut rests).is_pending(), "nothing to take");
+        assert!(futures::poll!(&mut idle).is_pending(), "nothing to take");
     }
 
     #[test]
-    fn many_connections_hold_no_more_than_all_may() {
-        let all = Unread::default();
-        let hold = || Room::take(UNREAD_CONNECTION_BYTES_MAX, &all, &Arc::default());
-        let held: Vec<Room> = std::iter::from_fn(hold).take(100).collect();
+    fn the_total_limit_applies_across_connections() {
+        let all = ResponseBudget::default();
+        let hold = || ResponsePermit::take(UNREAD_CONNECTION_BYTES_MAX, &all, &Arc::default());
+        let held: Vec<ResponsePermit> = std::iter::from_fn(hold).take(100).collect();
         assert_eq!(held.len(), UNREAD_BYTES_MAX / UNREAD_CONNECTION_BYTES_MAX);
         drop(held);
         assert!(hold().is_some());

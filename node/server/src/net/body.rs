@@ -13,7 +13,7 @@ use http_body::{Body as _, Frame};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use tokio::sync::Semaphore;
 
-use crate::error::{Case, Problem};
+use crate::error::{ApiResult, Problem, Reason};
 use limits::{CALL_MS_MAX, REQUEST_BYTES_MAX, REQUESTS_BYTES_MAX};
 
 /// Retry advice, in milliseconds. Other requests may be answered by then.
@@ -21,29 +21,29 @@ const RETRY_MS: u64 = 1_000;
 
 /// The memory that the requests of one port may take.
 #[derive(Clone)]
-pub struct Bodies(Arc<Semaphore>);
+pub struct RequestBudget(Arc<Semaphore>);
 
-impl Default for Bodies {
-    fn default() -> Bodies {
-        Bodies(Arc::new(Semaphore::new(REQUESTS_BYTES_MAX)))
+impl Default for RequestBudget {
+    fn default() -> RequestBudget {
+        RequestBudget(Arc::new(Semaphore::new(REQUESTS_BYTES_MAX)))
     }
 }
 
 /// The part of that memory that one request has taken.
-pub struct Held {
-    room: Arc<Semaphore>,
+pub struct RequestPermit {
+    available: Arc<Semaphore>,
     bytes: AtomicUsize,
-    is_refused: AtomicBool,
+    is_exhausted: AtomicBool,
 }
 
-impl Held {
+impl RequestPermit {
     /// Returns an error if there was no room for all bytes of the request.
-    pub fn check(&self) -> Result<(), Problem> {
-        if !self.is_refused.load(Ordering::Relaxed) {
+    pub fn check(&self) -> ApiResult<()> {
+        if !self.is_exhausted.load(Ordering::Relaxed) {
             return Ok(());
         }
         let bound = format!("limit exceeded: {REQUESTS_BYTES_MAX} bytes of requests in flight");
-        Err(Problem::new(Case::Quota, bound).retry_after_ms(RETRY_MS))
+        Err(Problem::new(Reason::Quota, bound).retry_after_ms(RETRY_MS))
     }
 
     pub fn bytes(&self) -> usize {
@@ -52,8 +52,8 @@ impl Held {
 
     fn take(&self, bytes: usize) -> bool {
         let wanted = u32::try_from(bytes).unwrap_or(u32::MAX);
-        let Ok(taken) = self.room.try_acquire_many(wanted) else {
-            self.is_refused.store(true, Ordering::Relaxed);
+        let Ok(taken) = self.available.try_acquire_many(wanted) else {
+            self.is_exhausted.store(true, Ordering::Relaxed);
             return false;
         };
         taken.forget();
@@ -62,18 +62,19 @@ impl Held {
     }
 }
 
-impl Drop for Held {
+impl Drop for RequestPermit {
     fn drop(&mut self) {
-        self.room.add_permits(self.bytes.load(Ordering::Relaxed));
+        self.available
+            .add_permits(self.bytes.load(Ordering::Relaxed));
     }
 }
 
-struct Counted {
+struct MeteredBody {
     body: Body,
-    held: Arc<Held>,
+    permit: Arc<RequestPermit>,
 }
 
-impl http_body::Body for Counted {
+impl http_body::Body for MeteredBody {
     type Data = Bytes;
     type Error = axum::Error;
 
@@ -86,7 +87,7 @@ impl http_body::Body for Counted {
             Some(Ok(frame)) => frame.data_ref().map_or(0, Bytes::len),
             _ => 0,
         };
-        Poll::Ready(match self.held.take(bytes) {
+        Poll::Ready(match self.permit.take(bytes) {
             true => frame,
             false => Some(Err(axum::Error::new("request memory limit exceeded"))),
         })
@@ -101,35 +102,35 @@ impl http_body::Body for Counted {
     }
 }
 
-impl Bodies {
-    fn begin(&self) -> Held {
-        Held {
-            room: self.0.clone(),
+impl RequestBudget {
+    fn empty_permit(&self) -> RequestPermit {
+        RequestPermit {
+            available: self.0.clone(),
             bytes: AtomicUsize::new(0),
-            is_refused: AtomicBool::new(false),
+            is_exhausted: AtomicBool::new(false),
         }
     }
 
     /// Takes room for a request that has arrived.
-    pub fn hold(&self, bytes: usize) -> Result<Held, Problem> {
-        let held = self.begin();
-        held.take(bytes);
-        held.check().map(|()| held)
+    pub fn hold(&self, bytes: usize) -> ApiResult<RequestPermit> {
+        let permit = self.empty_permit();
+        permit.take(bytes);
+        permit.check().map(|()| permit)
     }
 
     /// Takes room for each piece of a body as it arrives. A piece without room makes the body fail.
-    pub fn count(&self, body: Body) -> (Body, Arc<Held>) {
-        let held = Arc::new(self.begin());
-        let counted = Counted {
+    pub fn count(&self, body: Body) -> (Body, Arc<RequestPermit>) {
+        let permit = Arc::new(self.empty_permit());
+        let metered = MeteredBody {
             body,
-            held: held.clone(),
+            permit: permit.clone(),
         };
-        (Body::new(counted), held)
+        (Body::new(metered), permit)
     }
 }
 
 /// Reads a whole body, which errors call `name`.
-pub async fn read_body(name: &str, bytes_max: usize, body: Body) -> Result<Bytes, Problem> {
+pub async fn read_body(name: &str, bytes_max: usize, body: Body) -> ApiResult<Bytes> {
     let too_large =
         || Problem::too_large(name, format!("must be at most {REQUEST_BYTES_MAX} bytes"));
     // A body whose announced length is too large is not read at all.

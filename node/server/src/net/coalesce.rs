@@ -9,32 +9,32 @@ use std::task::{Context, Poll, ready};
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::preface::FirstWords;
+use super::preface::PrefaceTimeout;
 
 /// The most bytes that wait to be sent. A longer write is sent at once.
-const GATHERED_BYTES_MAX: usize = 16 << 10;
+const BUFFER_BYTES_MAX: usize = 16 << 10;
 
 /// Clones share the stream.
-pub struct Gathered<S>(Arc<Mutex<Inner<S>>>);
+pub struct Coalescing<S>(Arc<Mutex<Inner<S>>>);
 
 struct Inner<S> {
-    reader: FirstWords<S>,
-    waiting: BytesMut,
+    reader: PrefaceTimeout<S>,
+    buffer: BytesMut,
     /// Whether the stream itself may hold back what it was given.
     is_unflushed: bool,
 }
 
-impl<S> Clone for Gathered<S> {
-    fn clone(&self) -> Gathered<S> {
-        Gathered(self.0.clone())
+impl<S> Clone for Coalescing<S> {
+    fn clone(&self) -> Coalescing<S> {
+        Coalescing(self.0.clone())
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Gathered<S> {
-    pub fn new(reader: FirstWords<S>) -> Gathered<S> {
-        Gathered(Arc::new(Mutex::new(Inner {
+impl<S: AsyncRead + AsyncWrite + Unpin> Coalescing<S> {
+    pub fn new(reader: PrefaceTimeout<S>) -> Coalescing<S> {
+        Coalescing(Arc::new(Mutex::new(Inner {
             reader,
-            waiting: BytesMut::new(),
+            buffer: BytesMut::new(),
             is_unflushed: false,
         })))
     }
@@ -42,7 +42,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Gathered<S> {
     /// Sends what was written since the last time.
     pub fn poll_send(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut inner = self.lock();
-        ready!(inner.poll_empty(cx))?;
+        ready!(inner.poll_drain(cx))?;
         if inner.is_unflushed {
             ready!(Pin::new(&mut inner.reader.stream).poll_flush(cx))?;
             inner.is_unflushed = false;
@@ -56,25 +56,25 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Gathered<S> {
 }
 
 impl<S: AsyncWrite + Unpin> Inner<S> {
-    fn poll_empty(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.waiting.is_empty() {
+    fn poll_drain(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.buffer.is_empty() {
             return Poll::Ready(Ok(()));
         }
         self.is_unflushed = true;
-        while !self.waiting.is_empty() {
-            let written = ready!(Pin::new(&mut self.reader.stream).poll_write(cx, &self.waiting))?;
+        while !self.buffer.is_empty() {
+            let written = ready!(Pin::new(&mut self.reader.stream).poll_write(cx, &self.buffer))?;
             if written == 0 {
                 return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
             }
-            self.waiting.advance(written);
+            self.buffer.advance(written);
         }
         // A connection at rest keeps no buffer.
-        self.waiting = BytesMut::new();
+        self.buffer = BytesMut::new();
         Poll::Ready(Ok(()))
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Gathered<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Coalescing<S> {
     fn poll_read(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -84,7 +84,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Gathered<S> {
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Gathered<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Coalescing<S> {
     fn poll_write(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -100,15 +100,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Gathered<S> {
     ) -> Poll<io::Result<usize>> {
         let mut inner = self.lock();
         let more = bytes.iter().map(|slice| slice.len()).sum::<usize>();
-        if inner.waiting.len() + more > GATHERED_BYTES_MAX {
-            ready!(inner.poll_empty(cx))?;
+        if inner.buffer.len() + more > BUFFER_BYTES_MAX {
+            ready!(inner.poll_drain(cx))?;
         }
-        if more > GATHERED_BYTES_MAX {
+        if more > BUFFER_BYTES_MAX {
             inner.is_unflushed = true;
             return Pin::new(&mut inner.reader.stream).poll_write_vectored(cx, bytes);
         }
         for slice in bytes {
-            inner.waiting.extend_from_slice(slice);
+            inner.buffer.extend_from_slice(slice);
         }
         Poll::Ready(Ok(more))
     }
@@ -124,7 +124,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Gathered<S> {
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut inner = self.lock();
-        ready!(inner.poll_empty(cx))?;
+        ready!(inner.poll_drain(cx))?;
         Pin::new(&mut inner.reader.stream).poll_shutdown(cx)
     }
 }
@@ -138,31 +138,31 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn writes_wait_until_they_are_sent_and_long_ones_do_not() {
+    async fn small_writes_are_buffered_and_large_ones_are_not() {
         let (near, mut far) = tokio::io::duplex(1 << 20);
-        let mut gathered = Gathered::new(FirstWords::of(near, Duration::from_secs(60)));
+        let mut stream = Coalescing::new(PrefaceTimeout::new(near, Duration::from_secs(60)));
         let mut received = vec![0; 1 << 20];
-        gathered.write_all(b"head").await.unwrap();
-        gathered.flush().await.unwrap();
-        gathered.write_all(b" and end").await.unwrap();
+        stream.write_all(b"head").await.unwrap();
+        stream.flush().await.unwrap();
+        stream.write_all(b" and end").await.unwrap();
         let early = tokio::time::timeout(Duration::from_millis(20), far.read(&mut received)).await;
         assert!(early.is_err(), "{early:?}");
-        std::future::poll_fn(|cx| gathered.poll_send(cx))
+        std::future::poll_fn(|cx| stream.poll_send(cx))
             .await
             .unwrap();
         let count = far.read(&mut received).await.unwrap();
         assert_eq!(&received[..count], b"head and end");
 
-        gathered.write_all(b"first").await.unwrap();
-        gathered
-            .write_all(&vec![7; GATHERED_BYTES_MAX + 1])
+        stream.write_all(b"first").await.unwrap();
+        stream
+            .write_all(&vec![7; BUFFER_BYTES_MAX + 1])
             .await
             .unwrap();
-        let whole = 5 + GATHERED_BYTES_MAX + 1;
+        let whole = 5 + BUFFER_BYTES_MAX + 1;
         far.read_exact(&mut received[..whole]).await.unwrap();
         assert!(received.starts_with(b"first\x07\x07"));
-        gathered.write_all(b"last").await.unwrap();
-        gathered.shutdown().await.unwrap();
+        stream.write_all(b"last").await.unwrap();
+        stream.shutdown().await.unwrap();
         far.read_exact(&mut received[..4]).await.unwrap();
         assert!(received.starts_with(b"last"));
     }

@@ -23,10 +23,10 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
-use super::backpressure::STANDSTILL;
-use super::coalesce::Gathered;
-use super::connection::{self, Place};
-use super::preface::FirstWords;
+use super::backpressure::STALL_TIMEOUT;
+use super::coalesce::Coalescing;
+use super::connection::{self, ConnectionExecutor};
+use super::preface::PrefaceTimeout;
 use crate::protocol;
 use limits::{CONNECTION_REQUESTS_MAX, REQUEST_HEADER_BYTES_MAX};
 use service::metrics::Gauge;
@@ -34,12 +34,12 @@ use service::metrics::Gauge;
 /// Time-out of a TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time-out for a connection to show which version of HTTP it speaks.
-const FIRST_WORDS_TIMEOUT: Duration = Duration::from_secs(20);
+const PREFACE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Time-out for the headers of an HTTP/1 request. It also limits how long a connection may idle between two
 /// requests.
 const HEADERS_TIMEOUT: Duration = Duration::from_secs(75);
 /// Silence after which an HTTP/2 peer is pinged, and the time-out for its answer.
-const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(15);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// With HTTP/2's default of 64 KiB, a payload of 1 MiB would stop sixteen times for a round trip each.
 const STREAM_WINDOW_BYTES: u32 = 2 << 20;
@@ -49,7 +49,7 @@ const SEND_BUFFER_BYTES: usize = 1 << 20;
 /// The read buffer of an HTTP/1 connection, which must also hold the headers.
 const HTTP1_BUFFER_BYTES: usize = 64 << 10;
 /// Pause after a failed accept, which mostly means that there are no more file descriptors.
-const ACCEPT_REST: Duration = Duration::from_millis(50);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Returns the TLS configuration for one handshake, so that renewed certificates need no restart. Connections
 /// accepted with it end when the token is cancelled.
@@ -68,7 +68,7 @@ pub struct Settings {
     pub connections_max: usize,
     /// Whether a new connection closes the oldest one when `connections_max` is reached. Otherwise the new
     /// one waits.
-    pub newest_first: bool,
+    pub evict_oldest: bool,
     /// The metric for open connections.
     pub connections: Gauge,
     pub connections_refused: Counter,
@@ -89,7 +89,7 @@ pub async fn serve(
     let mut oldest_first = VecDeque::new();
     loop {
         oldest_first.retain(|one: &AbortHandle| !one.is_finished());
-        if settings.newest_first
+        if settings.evict_oldest
             && permits.available_permits() == 0
             && let Some(oldest) = oldest_first.pop_front()
         {
@@ -105,7 +105,7 @@ pub async fn serve(
                 Ok((socket, _)) => socket,
                 Err(error) => {
                     tracing::warn!(%error, "failed to accept a connection");
-                    tokio::time::sleep(ACCEPT_REST).await;
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
                     continue;
                 }
             },
@@ -115,12 +115,12 @@ pub async fn serve(
             router: router.clone(),
             settings: settings.clone(),
             watcher: graceful.watcher(),
-            open: Open::new(settings.connections.clone()),
+            open: GaugeGuard::new(settings.connections.clone()),
             permit,
             stop: stop.clone(),
         };
         let connection = connections.spawn(connection.serve(socket));
-        if settings.newest_first {
+        if settings.evict_oldest {
             oldest_first.push_back(connection);
         }
         while connections.try_join_next().is_some() {}
@@ -138,16 +138,16 @@ pub async fn serve(
 }
 
 /// Counts one connection for as long as it lives.
-struct Open(Gauge);
+struct GaugeGuard(Gauge);
 
-impl Open {
-    fn new(gauge: Gauge) -> Open {
+impl GaugeGuard {
+    fn new(gauge: Gauge) -> GaugeGuard {
         gauge.inc();
-        Open(gauge)
+        GaugeGuard(gauge)
     }
 }
 
-impl Drop for Open {
+impl Drop for GaugeGuard {
     fn drop(&mut self) {
         self.0.dec();
     }
@@ -157,7 +157,7 @@ struct Connection {
     router: axum::Router,
     settings: Settings,
     watcher: Watcher,
-    open: Open,
+    open: GaugeGuard,
     permit: OwnedSemaphorePermit,
     stop: CancellationToken,
 }
@@ -199,12 +199,12 @@ impl Connection {
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
         certificate: Option<String>,
     ) {
-        let (own, place, nearby) = connection::begin(self.stop);
+        let (state, executor, task) = connection::open(self.stop);
         if let Some(name) = certificate {
-            let _ = own.certificate.set(name);
+            let _ = state.certificate.set(name);
         }
-        let builder = builder(place.clone());
-        let (router, of_requests) = (self.router, own.clone());
+        let builder = builder(executor.clone());
+        let (router, request_state) = (self.router, state.clone());
         let service = service_fn(move |mut request: Request<Incoming>| {
             let path = request.uri().path();
             // Calls over gRPC do little work of their own. Requests with JSON or to the admin port could hold up the
@@ -212,20 +212,20 @@ impl Connection {
             let is_grpc = protocol::all_methods()
                 .iter()
                 .any(|method| method.path == path);
-            place.choose(is_grpc || path == frames::PATH);
-            request.extensions_mut().insert(of_requests.clone());
+            executor.run_next_locally(is_grpc || path == frames::PATH);
+            request.extensions_mut().insert(request_state.clone());
             router.clone().oneshot(request)
         });
-        let stream = Gathered::new(FirstWords::of(stream, FIRST_WORDS_TIMEOUT));
+        let stream = Coalescing::new(PrefaceTimeout::new(stream, PREFACE_TIMEOUT));
         let connection = builder.serve_connection(TokioIo::new(stream.clone()), service);
         let connection = self.watcher.watch(connection);
         tokio::select! {
-            ended = nearby.run(connection, stream) => {
+            ended = task.run(connection, stream) => {
                 if let Err(error) = ended {
                     tracing::debug!(%error, "connection closed with an error");
                 }
             }
-            () = own.stands_still(STANDSTILL) => tracing::debug!("closing a connection that does not read its responses"),
+            () = state.stalled(STALL_TIMEOUT) => tracing::debug!("closing a connection that does not read its responses"),
         }
         drop((self.open, self.permit));
     }
@@ -237,8 +237,8 @@ fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
     name.as_str().ok().map(str::to_owned)
 }
 
-fn builder(place: Place) -> Builder<Place> {
-    let mut builder = Builder::new(place);
+fn builder(executor: ConnectionExecutor) -> Builder<ConnectionExecutor> {
+    let mut builder = Builder::new(executor);
     builder
         .http1()
         .timer(TokioTimer::new())
@@ -253,7 +253,7 @@ fn builder(place: Place) -> Builder<Place> {
         .max_send_buf_size(SEND_BUFFER_BYTES)
         .max_header_list_size(REQUEST_HEADER_BYTES_MAX as u32)
         .max_concurrent_streams(CONNECTION_REQUESTS_MAX)
-        .keep_alive_interval(KEEP_ALIVE_EVERY)
+        .keep_alive_interval(KEEP_ALIVE_INTERVAL)
         .keep_alive_timeout(KEEP_ALIVE_TIMEOUT);
     builder
 }
@@ -263,37 +263,37 @@ mod tests {
     use tokio::io::AsyncWriteExt;
 
     use super::*;
-    use crate::net::preface::HTTP2_FIRST_WORDS;
+    use crate::net::preface::HTTP2_PREFACE;
 
     const SHORT: Duration = Duration::from_millis(50);
     const LONG: Duration = Duration::from_secs(60);
 
     /// Connects a client that sends `words` and no more. Returns whether the connection has ended `within`
     /// that time.
-    async fn ends(words: &[u8], limit: Duration, within: Duration) -> bool {
+    async fn closes(bytes: &[u8], limit: Duration, within: Duration) -> bool {
         let (mut client, server) = tokio::io::duplex(1 << 10);
-        client.write_all(words).await.unwrap();
-        let (_, place, nearby) = connection::begin(CancellationToken::new());
+        client.write_all(bytes).await.unwrap();
+        let (_, executor, task) = connection::open(CancellationToken::new());
         let router = axum::Router::new();
         let service = service_fn(|request: Request<Incoming>| router.clone().oneshot(request));
-        let stream = Gathered::new(FirstWords::of(server, limit));
-        let builder = builder(place);
+        let stream = Coalescing::new(PrefaceTimeout::new(server, limit));
+        let builder = builder(executor);
         let connection = builder.serve_connection(TokioIo::new(stream.clone()), service);
-        let served = nearby.run(connection, stream);
+        let served = task.run(connection, stream);
         tokio::time::timeout(within, served).await.is_ok()
     }
 
     #[tokio::test]
-    async fn a_connection_that_never_says_what_it_speaks_ends() {
-        for words in [&b""[..], b"PRI * HTTP/2.0\r\n"] {
-            assert!(ends(words, SHORT, LONG).await, "{words:?}");
+    async fn a_connection_without_a_preface_times_out() {
+        for bytes in [&b""[..], b"PRI * HTTP/2.0\r\n"] {
+            assert!(closes(bytes, SHORT, LONG).await, "{bytes:?}");
         }
     }
 
     #[tokio::test]
-    async fn once_it_has_said_so_that_protocols_own_limits_hold() {
-        for words in [&b"GET / HT"[..], HTTP2_FIRST_WORDS] {
-            assert!(!ends(words, SHORT, 4 * SHORT).await, "{words:?}");
+    async fn the_preface_timeout_ends_once_the_version_is_known() {
+        for bytes in [&b"GET / HT"[..], HTTP2_PREFACE] {
+            assert!(!closes(bytes, SHORT, 4 * SHORT).await, "{bytes:?}");
         }
     }
 }

@@ -9,38 +9,38 @@ use tokio::io::{AsyncRead, ReadBuf};
 use tokio::time::Sleep;
 
 /// The preface that every HTTP/2 client sends first.
-pub const HTTP2_FIRST_WORDS: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+pub const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// A stream that fails if its peer does not show in time which version of HTTP it speaks. The time limits of
 /// that version apply only from then on.
-pub struct FirstWords<S> {
+pub struct PrefaceTimeout<S> {
     pub stream: S,
     /// How many bytes of the HTTP/2 preface were read, and the time limit. `None` once the preface is
     /// complete or something else has come.
-    heard: Option<(usize, Pin<Box<Sleep>>)>,
+    pending: Option<(usize, Pin<Box<Sleep>>)>,
 }
 
-impl<S> FirstWords<S> {
-    pub fn of(stream: S, limit: Duration) -> FirstWords<S> {
-        FirstWords {
+impl<S> PrefaceTimeout<S> {
+    pub fn new(stream: S, limit: Duration) -> PrefaceTimeout<S> {
+        PrefaceTimeout {
             stream,
-            heard: Some((0, Box::pin(tokio::time::sleep(limit)))),
+            pending: Some((0, Box::pin(tokio::time::sleep(limit)))),
         }
     }
 
-    fn hear(&mut self, words: &[u8]) {
-        let Some((heard, _)) = &mut self.heard else {
+    fn advance(&mut self, bytes: &[u8]) {
+        let Some((pending, _)) = &mut self.pending else {
             return;
         };
-        let rest = &HTTP2_FIRST_WORDS[*heard..];
-        match rest.starts_with(words) && rest.len() > words.len() {
-            true => *heard += words.len(),
-            false => self.heard = None,
+        let rest = &HTTP2_PREFACE[*pending..];
+        match rest.starts_with(bytes) && rest.len() > bytes.len() {
+            true => *pending += bytes.len(),
+            false => self.pending = None,
         }
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for FirstWords<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for PrefaceTimeout<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -48,13 +48,13 @@ impl<S: AsyncRead + Unpin> AsyncRead for FirstWords<S> {
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
         let read = Pin::new(&mut self.stream).poll_read(cx, buffer);
-        match (read, &mut self.heard) {
+        match (read, &mut self.pending) {
             (Poll::Pending, Some((_, limit))) => {
-                let over = limit.as_mut().poll(cx);
-                over.map(|()| Err(io::ErrorKind::TimedOut.into()))
+                let expired = limit.as_mut().poll(cx);
+                expired.map(|()| Err(io::ErrorKind::TimedOut.into()))
             }
             (read, _) => {
-                self.hear(&buffer.filled()[before..]);
+                self.advance(&buffer.filled()[before..]);
                 read
             }
         }
@@ -68,9 +68,9 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn words_of_another_version_end_the_wait() {
-        let mut stream = FirstWords::of(&b"PRI * GET"[..], Duration::from_secs(60));
+    async fn bytes_that_are_not_the_preface_stop_the_timer() {
+        let mut stream = PrefaceTimeout::new(&b"PRI * GET"[..], Duration::from_secs(60));
         stream.read_to_end(&mut Vec::new()).await.unwrap();
-        assert!(stream.heard.is_none());
+        assert!(stream.pending.is_none());
     }
 }

@@ -49,25 +49,25 @@ pub struct ClientTls {
 
 /// The files in use, and the configuration that was made from them.
 struct Current {
-    pair: Pair,
-    clients: Clients,
+    pair: KeyPair,
+    clients: ClientCas,
     config: Arc<ServerConfig>,
     /// The settings for a store whose rules decide: a client may come without a certificate.
-    open_config: Arc<ServerConfig>,
+    optional_auth_config: Arc<ServerConfig>,
     /// Cancelled once the store has no rules any more, because then only a certificate protects it.
     has_rules: CancellationToken,
 }
 
 #[derive(PartialEq, Eq)]
-struct Pair {
+struct KeyPair {
     certificate: Vec<u8>,
     key: Vec<u8>,
 }
 
-struct Clients {
+struct ClientCas {
     cas: Vec<CertificateDer<'static>>,
     verifier: Arc<dyn ClientCertVerifier>,
-    open_verifier: Arc<dyn ClientCertVerifier>,
+    optional_verifier: Arc<dyn ClientCertVerifier>,
     /// Cancelled once a CA in `cas` is no longer trusted.
     trust: CancellationToken,
 }
@@ -75,8 +75,8 @@ struct Clients {
 impl ClientTls {
     /// Loads the files. With a file of CAs, only clients with a certificate of one of them are served.
     pub fn load(dir: &Path, clients_ca_file: Option<&Path>) -> Result<ClientTls, TlsError> {
-        let (pair, clients) = (Pair::read(dir)?, Clients::read(clients_ca_file)?);
-        let [config, open_config] = pair.configs(&clients)?;
+        let (pair, clients) = (KeyPair::read(dir)?, ClientCas::read(clients_ca_file)?);
+        let [config, optional_auth_config] = pair.configs(&clients)?;
         Ok(ClientTls {
             dir: dir.to_path_buf(),
             clients_ca_file: clients_ca_file.map(Path::to_path_buf),
@@ -84,7 +84,7 @@ impl ClientTls {
                 pair,
                 clients,
                 config,
-                open_config,
+                optional_auth_config,
                 has_rules: CancellationToken::new(),
             }),
         })
@@ -94,15 +94,18 @@ impl ClientTls {
     /// with it. If the store has rules, a certificate is only one way to show who calls.
     pub fn current(&self, has_rules: bool) -> (Arc<ServerConfig>, CancellationToken) {
         let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
-        let Clients { cas, trust, .. } = &current.clients;
+        let ClientCas { cas, trust, .. } = &current.clients;
         match has_rules && !cas.is_empty() {
-            true => (current.open_config.clone(), current.has_rules.clone()),
+            true => (
+                current.optional_auth_config.clone(),
+                current.has_rules.clone(),
+            ),
             false => (current.config.clone(), trust.clone()),
         }
     }
 
     /// Ends the connections that may have come without a certificate.
-    pub fn end_open(&self) {
+    pub fn close_optional_auth_connections(&self) {
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
         std::mem::take(&mut current.has_rules).cancel();
     }
@@ -111,22 +114,22 @@ impl ClientTls {
     /// the first error is returned.
     pub fn reload(&self) -> Result<(), TlsError> {
         let (clients, pair) = (
-            Clients::read(self.clients_ca_file.as_deref()),
-            Pair::read(&self.dir),
+            ClientCas::read(self.clients_ca_file.as_deref()),
+            KeyPair::read(&self.dir),
         );
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
-        let clients = clients.and_then(|fresh| current.take_clients(fresh));
-        let pair = pair.and_then(|fresh| current.take_pair(fresh));
+        let clients = clients.and_then(|fresh| current.replace_cas(fresh));
+        let pair = pair.and_then(|fresh| current.replace_key_pair(fresh));
         clients.and(pair)
     }
 }
 
 impl Current {
-    fn take_clients(&mut self, fresh: Clients) -> Result<(), TlsError> {
+    fn replace_cas(&mut self, fresh: ClientCas) -> Result<(), TlsError> {
         if fresh.cas == self.clients.cas {
             return Ok(());
         }
-        [self.config, self.open_config] = self.pair.configs(&fresh)?;
+        [self.config, self.optional_auth_config] = self.pair.configs(&fresh)?;
         let before = std::mem::replace(&mut self.clients, fresh);
         let is_kept = |ca| self.clients.cas.contains(ca);
         match before.cas.iter().all(is_kept) {
@@ -139,38 +142,41 @@ impl Current {
         Ok(())
     }
 
-    fn take_pair(&mut self, fresh: Pair) -> Result<(), TlsError> {
+    fn replace_key_pair(&mut self, fresh: KeyPair) -> Result<(), TlsError> {
         if fresh != self.pair {
-            [self.config, self.open_config] = fresh.configs(&self.clients)?;
+            [self.config, self.optional_auth_config] = fresh.configs(&self.clients)?;
             self.pair = fresh;
         }
         Ok(())
     }
 }
 
-impl Pair {
-    fn read(dir: &Path) -> Result<Pair, TlsError> {
-        Ok(Pair {
+impl KeyPair {
+    fn read(dir: &Path) -> Result<KeyPair, TlsError> {
+        Ok(KeyPair {
             certificate: read(&dir.join(CERTIFICATE_FILE))?,
             key: read(&dir.join(KEY_FILE))?,
         })
     }
 
-    fn configs(&self, clients: &Clients) -> Result<[Arc<ServerConfig>; 2], TlsError> {
+    fn configs(&self, clients: &ClientCas) -> Result<[Arc<ServerConfig>; 2], TlsError> {
         let config = |verifier: &Arc<dyn ClientCertVerifier>| {
             client_port_tls(&self.certificate, &self.key, verifier.clone()).map(Arc::new)
         };
-        Ok([config(&clients.verifier)?, config(&clients.open_verifier)?])
+        Ok([
+            config(&clients.verifier)?,
+            config(&clients.optional_verifier)?,
+        ])
     }
 }
 
-impl Clients {
-    fn read(file: Option<&Path>) -> Result<Clients, TlsError> {
+impl ClientCas {
+    fn read(file: Option<&Path>) -> Result<ClientCas, TlsError> {
         let Some(file) = file else {
-            return Ok(Clients {
+            return Ok(ClientCas {
                 cas: Vec::new(),
                 verifier: WebPkiClientVerifier::no_client_auth(),
-                open_verifier: WebPkiClientVerifier::no_client_auth(),
+                optional_verifier: WebPkiClientVerifier::no_client_auth(),
                 trust: CancellationToken::new(),
             });
         };
@@ -187,12 +193,12 @@ impl Clients {
             || WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
         // The builder returns an error if there is no CA.
         let verifier = builder().build().map_err(in_file(file))?;
-        let open_verifier = builder().allow_unauthenticated().build();
-        let open_verifier = open_verifier.map_err(in_file(file))?;
-        Ok(Clients {
+        let optional_verifier = builder().allow_unauthenticated().build();
+        let optional_verifier = optional_verifier.map_err(in_file(file))?;
+        Ok(ClientCas {
             cas,
             verifier,
-            open_verifier,
+            optional_verifier,
             trust: CancellationToken::new(),
         })
     }
@@ -210,13 +216,13 @@ pub fn client_port_tls(
         .map_err(TlsError::Certificate)?;
     let key = PrivateKeyDer::from_pem_slice(key_pem).map_err(TlsError::Key)?;
     let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let asks_clients = clients.offer_client_auth();
+    let has_client_auth = clients.offer_client_auth();
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .with_client_cert_verifier(clients)
         .with_single_cert(chain, key)?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    if asks_clients {
+    if has_client_auth {
         // A resumed session would outlive the client certificate that it began with.
         config.session_storage = Arc::new(NoServerSessionStorage {});
     }

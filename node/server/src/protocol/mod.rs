@@ -146,9 +146,9 @@ mod tests {
     #[test]
     fn fields_of_one_name_have_the_same_bounds() {
         // The prefix of a key is longer than that of a queue's name.
-        let bounded = fields().filter(|field| !field.bounds.is_empty() && field.name != "prefix");
-        for field in bounded.clone() {
-            for other in bounded.clone().filter(|other| other.name == field.name) {
+        let limited = fields().filter(|field| !field.bounds.is_empty() && field.name != "prefix");
+        for field in limited.clone() {
+            for other in limited.clone().filter(|other| other.name == field.name) {
                 assert_eq!(field.bounds, other.bounds, "{}", field.name);
             }
         }
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_has_its_members_with_their_comments() {
+    fn messages_describe_their_fields() {
         let complete = message("CompleteRequest");
         let members = complete.fields.iter().map(|field| field.name);
         let members: Vec<&str> = members.collect();

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::context::Place;
-use super::error::{Fault, Kind};
+use super::context::QueueRef;
+use super::error::{ErrorCode, SqsError, SqsResult};
 use limits::{ATTEMPTS_MAX, PAYLOAD_BYTES_MAX};
 
 pub const DELAY: &str = "DelaySeconds";
@@ -33,13 +33,13 @@ const NUMBERS: [(&str, u64, u64, u64); 5] = [
     (VISIBILITY, 30, 0, 43_200),
 ];
 /// Attributes of FIFO queues, each with its values. The first one is the default.
-const OF_FIFO: [(&str, [&str; 2]); 3] = [
+const FIFO_ONLY: [(&str, [&str; 2]); 3] = [
     (BY_CONTENT, ["false", "true"]),
     (SCOPE, ["queue", "messageGroup"]),
     ("FifoThroughputLimit", ["perQueue", "perMessageGroupId"]),
 ];
 /// Attributes that the store does not have. Only their absence can be asked for.
-const NOT_HERE: [(&str, &str); 5] = [
+const UNSUPPORTED: [(&str, &str); 5] = [
     ("Policy", ""),
     ("RedriveAllowPolicy", ""),
     ("KmsMasterKeyId", ""),
@@ -52,12 +52,12 @@ pub type Attributes = BTreeMap<String, String>;
 
 /// When messages go to another queue.
 pub struct Redrive {
-    pub target: Place,
+    pub target: QueueRef,
     pub receives_max: u32,
 }
 
 /// Checks what a client sets. `None` stands for an attribute that goes back to its default.
-pub fn checked(given: Attributes) -> Result<BTreeMap<String, Option<String>>, Fault> {
+pub fn checked(given: Attributes) -> SqsResult<BTreeMap<String, Option<String>>> {
     let checked = given.into_iter().map(|(name, value)| {
         let value = check(&name, value)?;
         Ok((name, value))
@@ -65,43 +65,43 @@ pub fn checked(given: Attributes) -> Result<BTreeMap<String, Option<String>>, Fa
     checked.collect()
 }
 
-fn check(name: &str, value: String) -> Result<Option<String>, Fault> {
-    let wrong = || {
+fn check(name: &str, value: String) -> SqsResult<Option<String>> {
+    let invalid = || {
         let message = format!("Invalid value for the parameter {name}.");
-        Err(Fault::new(Kind::InvalidAttributeValue, message))
+        Err(SqsError::new(ErrorCode::InvalidAttributeValue, message))
     };
-    if let Some((.., least, most)) = NUMBERS.iter().find(|number| number.0 == name) {
+    if let Some((.., min, max)) = NUMBERS.iter().find(|number| number.0 == name) {
         return match value.parse::<u64>() {
-            Ok(number) if (*least..=*most).contains(&number) => Ok(Some(number.to_string())),
-            _ => wrong(),
+            Ok(number) if (*min..=*max).contains(&number) => Ok(Some(number.to_string())),
+            _ => invalid(),
         };
     }
-    if let Some((_, values)) = OF_FIFO.iter().find(|one| one.0 == name) {
+    if let Some((_, values)) = FIFO_ONLY.iter().find(|one| one.0 == name) {
         return if values.contains(&&*value) {
             Ok(Some(value))
         } else {
-            wrong()
+            invalid()
         };
     }
-    if let Some((_, absent)) = NOT_HERE.iter().find(|one| one.0 == name) {
+    if let Some((_, absent)) = UNSUPPORTED.iter().find(|one| one.0 == name) {
         let message = format!("The attribute {name} is not supported.");
         return match value.is_empty() || value == *absent {
             true => Ok(None),
-            false => Err(Fault::new(Kind::UnsupportedOperation, message)),
+            false => Err(SqsError::new(ErrorCode::UnsupportedOperation, message)),
         };
     }
     match (name, &*value) {
         (FIFO, "true") => Ok(Some(value)),
         (FIFO, "false") | (REDRIVE, "" | "{}") => Ok(None),
-        (FIFO, _) => wrong(),
+        (FIFO, _) => invalid(),
         (REDRIVE, policy) => Ok(Some(redrive(policy)?)),
         _ => Err(unknown(name)),
     }
 }
 
-pub fn unknown(name: &str) -> Fault {
-    Fault::new(
-        Kind::InvalidAttributeName,
+pub fn unknown(name: &str) -> SqsError {
+    SqsError::new(
+        ErrorCode::InvalidAttributeName,
         format!("Unknown Attribute {name}."),
     )
 }
@@ -115,14 +115,14 @@ struct Policy {
 }
 
 /// Brings the policy of a dead-letter queue into its usual form.
-fn redrive(policy: &str) -> Result<String, Fault> {
-    let wrong = |why: &str| {
-        Fault::value(format!(
+fn redrive(policy: &str) -> SqsResult<String> {
+    let invalid = |why: &str| {
+        SqsError::invalid_value(format!(
             "Value {policy} for parameter {REDRIVE} is invalid. Reason: {why}."
         ))
     };
     let read = serde_json::from_str::<Policy>(policy);
-    let read = read.map_err(|error| wrong(&error.to_string()))?;
+    let read = read.map_err(|error| invalid(&error.to_string()))?;
     let count = match &read.max_receive_count {
         Value::String(text) => text.parse().ok(),
         count => count.as_u64(),
@@ -134,7 +134,7 @@ fn redrive(policy: &str) -> Result<String, Fault> {
                 r#"{{"deadLetterTargetArn": {arn}, "maxReceiveCount": {count}}}"#
             ))
         }
-        _ => Err(wrong("maxReceiveCount must be 1 to 1000")),
+        _ => Err(invalid("maxReceiveCount must be 1 to 1000")),
     }
 }
 
@@ -142,7 +142,7 @@ fn redrive(policy: &str) -> Result<String, Fault> {
 pub fn redrive_of(attributes: &Attributes) -> Option<Redrive> {
     let policy = serde_json::from_str::<Policy>(attributes.get(REDRIVE)?).ok()?;
     Some(Redrive {
-        target: Place::of_arn(&policy.dead_letter_target_arn)?,
+        target: QueueRef::from_arn(&policy.dead_letter_target_arn)?,
         receives_max: policy.max_receive_count.as_u64()?.try_into().ok()?,
     })
 }
@@ -168,23 +168,23 @@ pub fn all(attributes: &Attributes) -> Attributes {
     let numbers = NUMBERS
         .iter()
         .map(|(name, default, ..)| (*name, default.to_string()));
-    let of_fifo = OF_FIFO
+    let fifo_only = FIFO_ONLY
         .iter()
         .map(|(name, values)| (*name, values[0].to_owned()));
-    let of_fifo = of_fifo.filter(|_| is_fifo(attributes));
+    let fifo_only = fifo_only.filter(|_| is_fifo(attributes));
     let defaults = numbers
-        .chain(of_fifo)
+        .chain(fifo_only)
         .map(|(name, value)| (name.to_owned(), value));
     defaults.chain(attributes.clone()).collect()
 }
 
 /// Returns whether queues can have an attribute, though this one may have none.
 pub fn is_known(name: &str) -> bool {
-    let of_fifo = OF_FIFO.iter().map(|one| one.0);
-    let others = NOT_HERE.iter().map(|one| one.0);
+    let fifo_only = FIFO_ONLY.iter().map(|one| one.0);
+    let others = UNSUPPORTED.iter().map(|one| one.0);
     [FIFO, REDRIVE]
         .into_iter()
-        .chain(of_fifo)
+        .chain(fifo_only)
         .chain(others)
         .any(|known| known == name)
 }
@@ -193,27 +193,31 @@ pub fn is_known(name: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn kind(name: &str, value: &str) -> Result<Option<String>, Kind> {
-        check(name, value.to_owned()).map_err(|fault| fault.kind)
+    fn kind(name: &str, value: &str) -> Result<Option<String>, ErrorCode> {
+        check(name, value.to_owned()).map_err(|error| error.code)
     }
 
     #[test]
-    fn values_are_checked_and_take_their_usual_form() {
+    fn values_are_validated_and_normalized() {
         for (name, value, form) in [
             (VISIBILITY, "0", Ok(Some("0"))),
-            (VISIBILITY, "43201", Err(Kind::InvalidAttributeValue)),
-            (WAIT, "a", Err(Kind::InvalidAttributeValue)),
+            (VISIBILITY, "43201", Err(ErrorCode::InvalidAttributeValue)),
+            (WAIT, "a", Err(ErrorCode::InvalidAttributeValue)),
             (FIFO, "true", Ok(Some("true"))),
             (FIFO, "false", Ok(None)),
-            (BY_CONTENT, "yes", Err(Kind::InvalidAttributeValue)),
+            (BY_CONTENT, "yes", Err(ErrorCode::InvalidAttributeValue)),
             ("KmsMasterKeyId", "", Ok(None)),
-            ("KmsMasterKeyId", "key", Err(Kind::UnsupportedOperation)),
-            ("Colour", "red", Err(Kind::InvalidAttributeName)),
+            (
+                "KmsMasterKeyId",
+                "key",
+                Err(ErrorCode::UnsupportedOperation),
+            ),
+            ("Colour", "red", Err(ErrorCode::InvalidAttributeName)),
             (REDRIVE, "", Ok(None)),
             (
                 REDRIVE,
                 "{\"maxReceiveCount\":1}",
-                Err(Kind::InvalidParameterValue),
+                Err(ErrorCode::InvalidParameterValue),
             ),
             (
                 REDRIVE,

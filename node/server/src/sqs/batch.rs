@@ -5,17 +5,17 @@ use std::collections::HashSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::error::{Failed, Fault, Kind};
+use super::error::{BatchError, ErrorCode, SqsError, SqsResult};
 
 const ENTRIES_MAX: usize = 10;
 
 /// A request about one message of a queue.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct One<T> {
+pub struct Single<T> {
     pub queue_url: String,
     #[serde(flatten)]
-    pub what: T,
+    pub content: T,
 }
 
 #[derive(Deserialize)]
@@ -31,7 +31,7 @@ pub struct Entry<T> {
     #[serde(rename = "Id")]
     pub id: String,
     #[serde(flatten)]
-    pub what: T,
+    pub content: T,
 }
 
 #[derive(Serialize)]
@@ -40,58 +40,61 @@ pub struct Results<T> {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     successful: Vec<Entry<T>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    failed: Vec<Failed>,
+    failed: Vec<BatchError>,
 }
 
 /// The result of an entry that needs none.
 #[derive(Serialize)]
-pub struct Done {}
+pub struct Empty {}
 
 impl<T> Batch<T> {
     /// Returns the ids of the entries, and the entries. `name` is the name of an entry in the protocol.
-    pub fn checked(self, name: &str) -> Result<(Vec<String>, Vec<T>), Fault> {
+    pub fn checked(self, name: &str) -> SqsResult<(Vec<String>, Vec<T>)> {
         let count = self.entries.len();
         if count == 0 {
             let message = format!("There should be at least one {name} in the request.");
-            return Err(Fault::new(Kind::EmptyBatchRequest, message));
+            return Err(SqsError::new(ErrorCode::EmptyBatchRequest, message));
         }
         if count > ENTRIES_MAX {
             let message = format!(
                 "Maximum number of entries per request are {ENTRIES_MAX}. You have sent {count}."
             );
-            return Err(Fault::new(Kind::TooManyEntriesInBatchRequest, message));
+            return Err(SqsError::new(
+                ErrorCode::TooManyEntriesInBatchRequest,
+                message,
+            ));
         }
         let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
         let mut known = HashSet::new();
         for Entry { id, .. } in &self.entries {
             if !(1..=80).contains(&id.len()) || !id.bytes().all(allowed) {
-                return Err(Fault::new(
-                    Kind::InvalidBatchEntryId,
+                return Err(SqsError::new(
+                    ErrorCode::InvalidBatchEntryId,
                     "A batch entry id can only contain alphanumeric characters, hyphens and underscores. It can be at \
                      most 80 letters long.",
                 ));
             }
             if !known.insert(id) {
                 let message = format!("Id {id} repeated.");
-                return Err(Fault::new(Kind::BatchEntryIdsNotDistinct, message));
+                return Err(SqsError::new(ErrorCode::BatchEntryIdsNotDistinct, message));
             }
         }
         Ok(self
             .entries
             .into_iter()
-            .map(|entry| (entry.id, entry.what))
+            .map(|entry| (entry.id, entry.content))
             .unzip())
     }
 }
 
 impl<T> Results<T> {
     /// Gives the results of a batch the ids of its entries.
-    pub fn new(ids: Vec<String>, results: Vec<Result<T, Fault>>) -> Results<T> {
+    pub fn new(ids: Vec<String>, results: Vec<SqsResult<T>>) -> Results<T> {
         let (mut successful, mut failed) = (Vec::new(), Vec::new());
         for (id, result) in ids.into_iter().zip(results) {
             match result {
-                Ok(what) => successful.push(Entry { id, what }),
-                Err(fault) => failed.push(fault.into_entry(id)),
+                Ok(content) => successful.push(Entry { id, content }),
+                Err(error) => failed.push(error.into_entry(id)),
             }
         }
         Results { successful, failed }

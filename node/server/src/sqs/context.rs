@@ -8,7 +8,7 @@ use http::{HeaderMap, HeaderName};
 
 use crate::error::ApiResult;
 use crate::handlers;
-use crate::handlers::dispatch::{Calls, Patience};
+use crate::handlers::dispatch::{Deadline, Dispatcher};
 use crate::handlers::operations::Call;
 use limits::CLAIM_CLAIM_ID_BYTES_MAX;
 use state::access::{Right, Scope};
@@ -21,9 +21,9 @@ const REGION: &str = "us-east-1";
 const INVOCATION: HeaderName = HeaderName::from_static("amz-sdk-invocation-id");
 
 /// A request, apart from its body.
-pub struct Ask<'a> {
-    calls: &'a Calls,
-    patience: Patience,
+pub struct Context<'a> {
+    dispatcher: &'a Dispatcher,
+    deadline: Deadline,
     pub address: Address,
     /// An id that is the same in each attempt of a call. Empty if the client does not say.
     pub invocation: String,
@@ -34,42 +34,43 @@ pub struct Ask<'a> {
 /// How a client has addressed the store, and so how answers name queues.
 pub struct Address {
     /// Scheme and host, with which the URLs of queues begin.
-    site: String,
+    origin: String,
     region: String,
     /// The namespace of queues that are asked for by name.
     namespace: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Place {
+pub struct QueueRef {
     pub namespace: String,
     pub queue: String,
 }
 
-impl<'a> Ask<'a> {
-    pub fn new(calls: &'a Calls, is_https: bool, head: &Parts) -> Ask<'a> {
+impl<'a> Context<'a> {
+    pub fn new(dispatcher: &'a Dispatcher, is_https: bool, head: &Parts) -> Context<'a> {
         let id = |text: &str| {
             text.chars()
                 .take(CLAIM_CLAIM_ID_BYTES_MAX / 2 + 4)
                 .collect()
         };
-        let program = text(&head.headers, USER_AGENT).split(' ').next();
-        Ask {
-            calls,
-            patience: Patience::new(None),
+        let product = text(&head.headers, USER_AGENT).split(' ').next();
+        Context {
+            dispatcher,
+            deadline: Deadline::new(None),
             address: Address::new(is_https, head),
             invocation: id(text(&head.headers, INVOCATION)),
-            worker: id(program.unwrap_or_default()),
+            worker: id(product.unwrap_or_default()),
         }
     }
 
-    pub fn authorize(&self, right: Right, place: &Place) -> ApiResult<()> {
-        let (namespace, queue) = handlers::place(&place.namespace, &place.queue)?;
-        self.calls.authorize(right, Scope::Queue(namespace, queue))
+    pub fn authorize(&self, right: Right, location: &QueueRef) -> ApiResult<()> {
+        let (namespace, queue) = handlers::queue_name(&location.namespace, &location.queue)?;
+        self.dispatcher
+            .authorize(right, Scope::Queue(namespace, queue))
     }
 
-    pub async fn call<Q: Call>(&self, request: Q) -> ApiResult<Q::Answer> {
-        Ok(self.calls.call(request, &[], self.patience).await?.0)
+    pub async fn call<Q: Call>(&self, request: Q) -> ApiResult<Q::Response> {
+        Ok(self.dispatcher.call(request, &[], self.deadline).await?.0)
     }
 }
 
@@ -79,27 +80,27 @@ impl Address {
         let account = head.uri.path().split('/').nth(1).unwrap_or_default();
         let region = region(text(&head.headers, AUTHORIZATION));
         Address {
-            site: format!("{scheme}://{}", host(head)),
+            origin: format!("{scheme}://{}", host(head)),
             region: region.unwrap_or(REGION).to_owned(),
             namespace: namespace(account).to_owned(),
         }
     }
 
-    pub fn named(&self, queue: &str) -> Place {
-        Place {
+    pub fn named(&self, queue: &str) -> QueueRef {
+        QueueRef {
             namespace: self.namespace.clone(),
             queue: queue.to_owned(),
         }
     }
 
     /// Returns what a URL names, whatever its host is. A name alone does, too.
-    pub fn at(&self, url: &str) -> Place {
+    pub fn parse_url(&self, url: &str) -> QueueRef {
         let path = match url.split_once("://") {
             Some((_, rest)) => rest.split_once('/').map_or("", |(_, path)| path),
             None => url,
         };
         match path.trim_matches('/').rsplit_once('/') {
-            Some((before, queue)) => Place {
+            Some((before, queue)) => QueueRef {
                 namespace: namespace(before.rsplit('/').next().unwrap_or_default()).to_owned(),
                 queue: queue.to_owned(),
             },
@@ -107,26 +108,26 @@ impl Address {
         }
     }
 
-    pub fn url(&self, place: &Place) -> String {
+    pub fn url(&self, location: &QueueRef) -> String {
         format!(
             "{}/{}/{}",
-            self.site,
-            account(&place.namespace),
-            place.queue
+            self.origin,
+            account(&location.namespace),
+            location.queue
         )
     }
 
-    pub fn arn(&self, place: &Place) -> String {
-        let account = account(&place.namespace);
-        format!("arn:aws:sqs:{}:{account}:{}", self.region, place.queue)
+    pub fn arn(&self, location: &QueueRef) -> String {
+        let account = account(&location.namespace);
+        format!("arn:aws:sqs:{}:{account}:{}", self.region, location.queue)
     }
 }
 
-impl Place {
-    pub fn of_arn(arn: &str) -> Option<Place> {
+impl QueueRef {
+    pub fn from_arn(arn: &str) -> Option<QueueRef> {
         let (rest, queue) = arn.strip_prefix("arn:")?.rsplit_once(':')?;
         let (_, account) = rest.rsplit_once(':')?;
-        Some(Place {
+        Some(QueueRef {
             namespace: namespace(account).to_owned(),
             queue: queue.to_owned(),
         })
@@ -175,7 +176,7 @@ mod tests {
         let request = http::Request::post("/shop/").header(HOST, "demo:7400");
         let (head, ()) = request.body(()).unwrap().into_parts();
         let address = Address::new(true, &head);
-        let place = |namespace: &str, queue: &str| Place {
+        let location = |namespace: &str, queue: &str| QueueRef {
             namespace: namespace.into(),
             queue: queue.into(),
         };
@@ -186,14 +187,14 @@ mod tests {
             ("mail", "shop", "mail"),
             ("http://nowhere", "shop", ""),
         ] {
-            assert_eq!(address.at(url), place(namespace, queue), "{url}");
+            assert_eq!(address.parse_url(url), location(namespace, queue), "{url}");
         }
-        for place in [place("shop", "mail"), place("default", "mail.fifo")] {
-            assert_eq!(address.at(&address.url(&place)), place);
-            assert_eq!(Place::of_arn(&address.arn(&place)), Some(place));
+        for location in [location("shop", "mail"), location("default", "mail.fifo")] {
+            assert_eq!(address.parse_url(&address.url(&location)), location);
+            assert_eq!(QueueRef::from_arn(&address.arn(&location)), Some(location));
         }
-        assert_eq!(Place::of_arn("mail"), None);
-        let url = address.url(&place("shop", "mail"));
+        assert_eq!(QueueRef::from_arn("mail"), None);
+        let url = address.url(&location("shop", "mail"));
         assert_eq!(url, "https://demo:7400/shop/mail");
     }
 }

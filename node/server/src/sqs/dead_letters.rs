@@ -3,32 +3,32 @@
 use taskstore_api::v1;
 use uuid::Uuid;
 
-use super::context::{Ask, Place};
-use super::error::Fault;
+use super::context::{Context, QueueRef};
+use super::error::SqsResult;
 use super::queue_record::Queue;
-use super::settle::Handle;
-use crate::error::Case;
+use super::settle::ReceiptHandle;
+use crate::error::Reason;
 
 /// Completes each task and creates another one in the target, both or neither.
-pub async fn bury(
-    ask: &Ask<'_>,
+pub async fn move_all(
+    ctx: &Context<'_>,
     queue: &Queue,
-    target: &Place,
+    target: &QueueRef,
     dead: Vec<v1::ClaimedTask>,
-) -> Result<(), Fault> {
-    use v1::effect::Effect as Do;
+) -> SqsResult<()> {
+    use v1::effect::Effect;
     for claimed in dead {
         let Some(task) = claimed.task else {
             continue;
         };
         let complete = v1::CompleteRequest {
-            lease: Handle::new(claimed.lease_token, &task.id).lease(queue),
+            lease: ReceiptHandle::new(claimed.lease_token, &task.id).lease(queue),
             ..v1::CompleteRequest::default()
         };
-        let settle = Do::Settle(v1::Settle {
+        let settle = Effect::Settle(v1::Settle {
             action: Some(v1::settle::Action::Complete(complete)),
         });
-        let create = Do::Create(v1::CreateTask {
+        let create = Effect::Create(v1::CreateTask {
             queue: target.queue.clone(),
             task: Some(v1::NewTask {
                 id: Uuid::now_v7().to_string(),
@@ -40,7 +40,7 @@ pub async fn bury(
             }),
         });
         let write = v1::WriteRequest {
-            namespace: queue.place.namespace.clone(),
+            namespace: queue.location.namespace.clone(),
             effects: [settle, create]
                 .map(|effect| v1::Effect {
                     effect: Some(effect),
@@ -48,9 +48,9 @@ pub async fn bury(
                 .into(),
             ..v1::WriteRequest::default()
         };
-        match ask.call(write).await {
+        match ctx.call(write).await {
             // Somebody else has the message by now.
-            Err(problem) if problem.case == Case::LeaseLost => {}
+            Err(problem) if problem.reason == Reason::LeaseLost => {}
             written => {
                 written?;
             }

@@ -6,28 +6,28 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::respond;
-use crate::error::{Case, DETAIL_BYTES_MAX, Problem};
+use crate::error::{DETAIL_BYTES_MAX, Problem, Reason};
 use state::validate::shortened;
 
-macro_rules! kinds {
-    ($($kind:ident: $name:literal, $code:literal, $status:literal;)+) => {
+macro_rules! error_codes {
+    ($($variant:ident: $name:literal, $code:literal, $status:literal;)+) => {
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        pub enum Kind {
-            $($kind,)+
+        pub enum ErrorCode {
+            $($variant,)+
         }
 
-        impl Kind {
+        impl ErrorCode {
             /// The name in the body, the older code, and the status.
             fn row(self) -> (&'static str, &'static str, u16) {
                 match self {
-                    $(Kind::$kind => ($name, $code, $status),)+
+                    $(ErrorCode::$variant => ($name, $code, $status),)+
                 }
             }
         }
     };
 }
 
-kinds! {
+error_codes! {
     QueueDoesNotExist: "QueueDoesNotExist", "AWS.SimpleQueueService.NonExistentQueue", 400;
     QueueNameExists: "QueueNameExists", "QueueAlreadyExists", 400;
     ReceiptHandleIsInvalid: "ReceiptHandleIsInvalid", "ReceiptHandleIsInvalid", 400;
@@ -49,55 +49,57 @@ kinds! {
     InternalFailure: "InternalFailure", "InternalFailure", 500;
 }
 
+pub type SqsResult<T> = Result<T, SqsError>;
+
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Fault {
-    pub kind: Kind,
+pub struct SqsError {
+    pub code: ErrorCode,
     pub message: String,
 }
 
 /// The error of one entry of a batch.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Failed {
+pub struct BatchError {
     id: String,
     sender_fault: bool,
     code: &'static str,
     message: String,
 }
 
-impl Fault {
-    pub fn new(kind: Kind, message: impl Into<String>) -> Fault {
-        Fault {
-            kind,
+impl SqsError {
+    pub fn new(code: ErrorCode, message: impl Into<String>) -> SqsError {
+        SqsError {
+            code,
             message: shortened(message.into(), DETAIL_BYTES_MAX),
         }
     }
 
-    pub fn value(message: impl Into<String>) -> Fault {
-        Fault::new(Kind::InvalidParameterValue, message)
+    pub fn invalid_value(message: impl Into<String>) -> SqsError {
+        SqsError::new(ErrorCode::InvalidParameterValue, message)
     }
 
-    pub fn missing(parameter: &str) -> Fault {
+    pub fn missing(parameter: &str) -> SqsError {
         let message = format!("The request must contain the parameter {parameter}.");
-        Fault::new(Kind::MissingParameter, message)
+        SqsError::new(ErrorCode::MissingParameter, message)
     }
 
-    fn is_of_sender(&self) -> bool {
-        self.kind.row().2 < 500
+    fn is_sender_fault(&self) -> bool {
+        self.code.row().2 < 500
     }
 
-    pub fn into_entry(self, id: String) -> Failed {
-        Failed {
+    pub fn into_entry(self, id: String) -> BatchError {
+        BatchError {
             id,
-            sender_fault: self.is_of_sender(),
-            code: self.kind.row().1,
+            sender_fault: self.is_sender_fault(),
+            code: self.code.row().1,
             message: self.message,
         }
     }
 
     pub fn into_response(self) -> Response {
-        let (name, code, status) = self.kind.row();
-        let side = if self.is_of_sender() {
+        let (name, code, status) = self.code.row();
+        let side = if self.is_sender_fault() {
             "Sender"
         } else {
             "Receiver"
@@ -105,7 +107,7 @@ impl Fault {
         let body = json!({"__type": format!("com.amazonaws.sqs#{name}"), "message": self.message});
         let mut response = respond(body.to_string().into());
         *response.status_mut() =
-            StatusCode::from_u16(status).expect("the table holds valid statuses");
+            StatusCode::from_u16(status).expect("the table has valid status codes");
         let code = HeaderValue::from_str(&format!("{code};{side}"));
         let code = code.expect("the table holds ASCII");
         response.headers_mut().insert("x-amzn-query-error", code);
@@ -113,21 +115,24 @@ impl Fault {
     }
 }
 
-impl From<Problem> for Fault {
-    fn from(problem: Problem) -> Fault {
-        let kind = match problem.case {
-            Case::NoLeader | Case::NotReady | Case::OutcomeUnknown | Case::WrongIncarnation => {
-                Kind::ServiceUnavailable
+impl From<Problem> for SqsError {
+    fn from(problem: Problem) -> SqsError {
+        let code = match problem.reason {
+            Reason::NoLeader
+            | Reason::NotReady
+            | Reason::OutcomeUnknown
+            | Reason::WrongIncarnation => ErrorCode::ServiceUnavailable,
+            Reason::QueueFull | Reason::Quota | Reason::DiskHighWater => {
+                ErrorCode::RequestThrottled
             }
-            Case::QueueFull | Case::Quota | Case::DiskHighWater => Kind::RequestThrottled,
-            Case::TokenMissing | Case::TokenExpired | Case::TokenInvalid => {
-                Kind::UnrecognizedClient
+            Reason::TokenMissing | Reason::TokenExpired | Reason::TokenInvalid => {
+                ErrorCode::UnrecognizedClient
             }
-            Case::NotAllowed | Case::OtherSite => Kind::AccessDenied,
-            Case::FeatureNotActive => Kind::UnsupportedOperation,
-            Case::Internal => Kind::InternalFailure,
-            _ => Kind::InvalidParameterValue,
+            Reason::NotAllowed | Reason::OtherSite => ErrorCode::AccessDenied,
+            Reason::FeatureNotActive => ErrorCode::UnsupportedOperation,
+            Reason::Internal => ErrorCode::InternalFailure,
+            _ => ErrorCode::InvalidParameterValue,
         };
-        Fault::new(kind, problem.detail)
+        SqsError::new(code, problem.detail)
     }
 }

@@ -11,7 +11,7 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use taskstore_api::v1::Task;
 
-use super::error::Fault;
+use super::error::{SqsError, SqsResult};
 use crate::auth::sigv4::hex;
 
 const WITH_ATTRIBUTES: &str = "application/vnd.taskstore.sqs+json";
@@ -103,9 +103,9 @@ fn is_json(text: &str) -> bool {
     text.starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(text).is_ok()
 }
 
-pub fn check(attributes: &Attributes) -> Result<(), Fault> {
+pub fn check(attributes: &Attributes) -> SqsResult<()> {
     if attributes.len() > ATTRIBUTES_MAX {
-        return Err(Fault::value(format!(
+        return Err(SqsError::invalid_value(format!(
             "Number of message attributes [{}] exceeds the allowed maximum [{ATTRIBUTES_MAX}].",
             attributes.len()
         )));
@@ -113,20 +113,20 @@ pub fn check(attributes: &Attributes) -> Result<(), Fault> {
     for (name, attribute) in attributes {
         let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.".contains(&byte);
         if name.is_empty() || !name.bytes().all(allowed) {
-            return Err(Fault::value(format!(
+            return Err(SqsError::invalid_value(format!(
                 "The message attribute name '{name}' is invalid. Attribute name can contain A-Z, a-z, 0-9, \
                  underscore (_), hyphen (-), and period (.) characters."
             )));
         }
         let prefix = attribute.data_type.split('.').next().unwrap_or_default();
         if !["Binary", "Number", "String"].contains(&prefix) {
-            return Err(Fault::value(format!(
+            return Err(SqsError::invalid_value(format!(
                 "The message attribute '{name}' has an invalid message attribute type, the set of supported type \
                  prefixes is Binary, Number, and String."
             )));
         }
         if attribute.value().is_none_or(|(_, value)| value.is_empty()) {
-            return Err(Fault::value(format!(
+            return Err(SqsError::invalid_value(format!(
                 "The message attribute '{name}' must contain a non-empty value of its type."
             )));
         }
@@ -141,7 +141,7 @@ pub fn digest(body: &str) -> String {
 
 /// Returns the digest by which clients check attributes, if there are any: of names, types and values, each behind its
 /// length in four bytes.
-pub fn digest_of(attributes: &Attributes) -> Option<String> {
+pub fn attributes_md5(attributes: &Attributes) -> Option<String> {
     let mut digest = Md5::new();
     for (name, attribute) in attributes {
         let (kind, value) = attribute.value().unwrap_or_default();
@@ -199,7 +199,7 @@ mod tests {
             attributes: [("timestamp".to_owned(), number)].into(),
             ..Message::bare("derp".into())
         };
-        let digest = digest_of(&message.attributes);
+        let digest = attributes_md5(&message.attributes);
         // As Amazon answers.
         assert_eq!(digest.as_deref(), Some("235c5c510d26fb653d073faed50ae77c"));
         assert_eq!(super::digest("derp"), "58fd9edd83341c29f1aebba81c31e257");

@@ -28,11 +28,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
-use self::context::Ask;
-use self::error::{Fault, Kind};
+use self::context::Context;
+use self::error::{ErrorCode, SqsError, SqsResult};
 pub use self::queue_record::KEYS as QUEUE_KEYS;
-use crate::error::Problem;
-use crate::handlers::dispatch::Calls;
+use crate::error::{ApiResult, Problem};
+use crate::handlers::dispatch::Dispatcher;
 use crate::net::body::read_body;
 use limits::REQUEST_BYTES_MAX;
 
@@ -42,7 +42,7 @@ const SERVICE: &str = "AmazonSQS.";
 const CONTENT: &str = "application/x-amz-json-1.0";
 
 /// Returns whether a request is one of SQS.
-pub fn is_asked(headers: &HeaderMap) -> bool {
+pub fn matches(headers: &HeaderMap) -> bool {
     action(headers).is_some()
 }
 
@@ -50,43 +50,43 @@ fn action(headers: &HeaderMap) -> Option<&str> {
     headers.get(TARGET)?.to_str().ok()?.strip_prefix(SERVICE)
 }
 
-pub async fn answer(
-    calls: &Calls,
+pub async fn serve(
+    dispatcher: &Dispatcher,
     is_https: bool,
     request: http::Request<Body>,
-) -> Result<Response, Problem> {
+) -> ApiResult<Response> {
     let (head, body) = request.into_parts();
     let body = read_body("body", REQUEST_BYTES_MAX, body).await;
-    let calls = calls.signed(&head, &body)?;
+    let dispatcher = dispatcher.authenticate_signed(&head, &body)?;
     let body = body?;
-    let ask = Ask::new(&calls, is_https, &head);
+    let ctx = Context::new(&dispatcher, is_https, &head);
     let action = action(&head.headers).unwrap_or_default();
-    Ok(match Box::pin(act(&ask, action, &body)).await {
-        Ok(answer) => respond(answer),
-        Err(fault) => fault.into_response(),
+    Ok(match Box::pin(dispatch(&ctx, action, &body)).await {
+        Ok(response) => respond(response),
+        Err(error) => error.into_response(),
     })
 }
 
 /// Returns an error that was found before the action began.
-pub fn refusal(problem: Problem) -> Response {
-    Fault::from(problem).into_response()
+pub fn error_response(problem: Problem) -> Response {
+    SqsError::from(problem).into_response()
 }
 
 /// Does what an action says, and returns its answer as JSON.
 macro_rules! actions {
-    ($ask:ident, $action:ident, $body:ident; $($name:literal => $act:path,)+) => {
+    ($ctx:ident, $action:ident, $body:ident; $($name:literal => $handler:path,)+) => {
         match $action {
-            $($name => written($act($ask, read($body)?).await?),)+
-            _ => Err(Fault::new(
-                Kind::UnsupportedOperation,
+            $($name => encode($handler($ctx, decode($body)?).await?),)+
+            _ => Err(SqsError::new(
+                ErrorCode::UnsupportedOperation,
                 format!("The action {} is not supported.", $action),
             )),
         }
     };
 }
 
-async fn act(ask: &Ask<'_>, action: &str, body: &[u8]) -> Result<Vec<u8>, Fault> {
-    actions! { ask, action, body;
+async fn dispatch(ctx: &Context<'_>, action: &str, body: &[u8]) -> SqsResult<Vec<u8>> {
+    actions! { ctx, action, body;
         "CreateQueue" => queues::create,
         "GetQueueUrl" => queues::url,
         "ListQueues" => queues::list,
@@ -107,17 +107,17 @@ async fn act(ask: &Ask<'_>, action: &str, body: &[u8]) -> Result<Vec<u8>, Fault>
     }
 }
 
-fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Fault> {
+fn decode<T: DeserializeOwned>(body: &[u8]) -> SqsResult<T> {
     serde_json::from_slice(body).map_err(|error| {
-        Fault::new(
-            Kind::Serialization,
+        SqsError::new(
+            ErrorCode::Serialization,
             format!("The body is malformed: {error}."),
         )
     })
 }
 
-fn written(answer: impl Serialize) -> Result<Vec<u8>, Fault> {
-    Ok(serde_json::to_vec(&answer).expect("responses serialize to JSON"))
+fn encode(response: impl Serialize) -> SqsResult<Vec<u8>> {
+    Ok(serde_json::to_vec(&response).expect("responses serialize to JSON"))
 }
 
 fn respond(body: Vec<u8>) -> Response {

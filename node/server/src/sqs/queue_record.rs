@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 use taskstore_api::v1;
 
 use super::attributes::{self, Attributes};
-use super::context::{Ask, Place};
-use super::error::{Fault, Kind};
-use crate::error::{Case, Problem};
+use super::context::{Context, QueueRef};
+use super::error::{ErrorCode, SqsError, SqsResult};
+use crate::error::{ApiResult, Reason};
 
 /// The prefix of the records of queues.
 pub const KEYS: &str = "sqs/queues/";
@@ -25,7 +25,7 @@ pub struct Settings {
 }
 
 pub struct Queue {
-    pub place: Place,
+    pub location: QueueRef,
     pub settings: Settings,
     /// The revision of the record, or 0 if there is none yet.
     pub revision: u64,
@@ -41,7 +41,7 @@ impl Queue {
     }
 
     /// Returns an attribute that somebody has set.
-    pub fn set(&self, name: &str) -> Option<&str> {
+    pub fn explicit(&self, name: &str) -> Option<&str> {
         self.settings.attributes.get(name).map(String::as_str)
     }
 
@@ -51,61 +51,61 @@ impl Queue {
 }
 
 /// Returns a queue as this member knows it, which may be as it was a moment ago.
-pub async fn find(ask: &Ask<'_>, url: &str) -> Result<Queue, Fault> {
-    let place = ask.address.at(url);
-    match read(ask, &place, Some(0)).await? {
+pub async fn find(ctx: &Context<'_>, url: &str) -> SqsResult<Queue> {
+    let location = ctx.address.parse_url(url);
+    match read(ctx, &location, Some(0)).await? {
         Some(queue) => Ok(queue),
         // This member may not have heard of a new queue yet.
-        None => newest(ask, &place).await,
+        None => newest(ctx, &location).await,
     }
 }
 
-pub async fn newest(ask: &Ask<'_>, place: &Place) -> Result<Queue, Fault> {
-    let queue = read(ask, place, None).await?;
+pub async fn newest(ctx: &Context<'_>, location: &QueueRef) -> SqsResult<Queue> {
+    let queue = read(ctx, location, None).await?;
     queue.ok_or_else(|| {
-        Fault::new(
-            Kind::QueueDoesNotExist,
+        SqsError::new(
+            ErrorCode::QueueDoesNotExist,
             "The specified queue does not exist.",
         )
     })
 }
 
 pub async fn read(
-    ask: &Ask<'_>,
-    place: &Place,
+    ctx: &Context<'_>,
+    location: &QueueRef,
     min_revision: Option<u64>,
-) -> Result<Option<Queue>, Problem> {
+) -> ApiResult<Option<Queue>> {
     let request = v1::GetRecordsRequest {
-        namespace: place.namespace.clone(),
-        keys: vec![key(place)],
+        namespace: location.namespace.clone(),
+        keys: vec![key(location)],
         min_revision,
     };
-    let found = ask.call(request).await?.records.pop();
+    let found = ctx.call(request).await?.records.pop();
     Ok(found.map(|record| Queue {
-        place: place.clone(),
+        location: location.clone(),
         // Somebody else may have written the record. Then all defaults hold.
         settings: serde_json::from_slice(&record.value).unwrap_or_default(),
         revision: record.revision,
     }))
 }
 
-pub fn key(place: &Place) -> String {
-    format!("{KEYS}{}", place.queue)
+pub fn key(location: &QueueRef) -> String {
+    format!("{KEYS}{}", location.queue)
 }
 
 /// Writes the record of a queue, unless it has changed since it was read. Returns whether it was written.
-pub async fn write(ask: &Ask<'_>, queue: &Queue) -> Result<bool, Problem> {
+pub async fn write(ctx: &Context<'_>, queue: &Queue) -> ApiResult<bool> {
     let value = serde_json::to_vec(&queue.settings).expect("settings serialize to JSON");
     let request = v1::PutRecordRequest {
-        namespace: queue.place.namespace.clone(),
-        key: key(&queue.place),
+        namespace: queue.location.namespace.clone(),
+        key: key(&queue.location),
         value: value.into(),
         if_revision: Some(queue.revision),
         ..v1::PutRecordRequest::default()
     };
-    match ask.call(request).await {
+    match ctx.call(request).await {
         Ok(_) => Ok(true),
-        Err(problem) if problem.case == Case::RevisionMismatch => Ok(false),
+        Err(problem) if problem.reason == Reason::RevisionMismatch => Ok(false),
         Err(problem) => Err(problem),
     }
 }

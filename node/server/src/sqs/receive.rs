@@ -7,16 +7,16 @@ use serde::{Deserialize, Serialize};
 use taskstore_api::v1;
 
 use super::attributes::{VISIBILITY, WAIT};
-use super::context::{ACCOUNT, Ask};
+use super::context::{ACCOUNT, Context};
 use super::dead_letters;
-use super::error::Fault;
-use super::message::{Attributes, Message, digest, digest_of};
+use super::error::{SqsError, SqsResult};
+use super::message::{Attributes, Message, attributes_md5, digest};
 use super::queue_record::find;
 use super::send::sequence;
-use super::settle::{Handle, show_again};
+use super::settle::{ReceiptHandle, make_visible};
 
 /// The lease of a message that is visible again at once, in milliseconds.
-const BRIEF_MS: u64 = 10_000;
+const SHORT_LEASE_MS: u64 = 10_000;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -38,12 +38,12 @@ pub struct Receive {
 #[serde(rename_all = "PascalCase")]
 pub struct Received {
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    messages: Vec<Shown>,
+    messages: Vec<ReceivedMessage>,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Shown {
+struct ReceivedMessage {
     message_id: String,
     receipt_handle: String,
     #[serde(rename = "MD5OfBody")]
@@ -55,34 +55,34 @@ struct Shown {
         rename = "MD5OfMessageAttributes",
         skip_serializing_if = "Option::is_none"
     )]
-    of_attributes: Option<String>,
+    attributes_digest: Option<String>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     message_attributes: Attributes,
 }
 
 /// Returns a number that a client may have left out, if it is within its bounds.
-pub fn bounded(name: &str, value: Option<i64>, default: u64, most: u64) -> Result<u64, Fault> {
+pub fn in_range(name: &str, value: Option<i64>, default: u64, max: u64) -> SqsResult<u64> {
     match value.map(u64::try_from) {
         None => Ok(default),
-        Some(Ok(value)) if value <= most => Ok(value),
-        _ => Err(Fault::value(format!(
-            "Value {} for parameter {name} is invalid. Reason: Must be >= 0 and <= {most}, if provided.",
+        Some(Ok(value)) if value <= max => Ok(value),
+        _ => Err(SqsError::invalid_value(format!(
+            "Value {} for parameter {name} is invalid. Reason: Must be >= 0 and <= {max}, if provided.",
             value.unwrap_or_default()
         ))),
     }
 }
 
-pub async fn receive(ask: &Ask<'_>, request: Receive) -> Result<Received, Fault> {
-    let queue = find(ask, &request.queue_url).await?;
-    let most = bounded("MaxNumberOfMessages", request.max_number_of_messages, 1, 10)?;
-    if most == 0 {
-        return Err(Fault::value(
+pub async fn receive(ctx: &Context<'_>, request: Receive) -> SqsResult<Received> {
+    let queue = find(ctx, &request.queue_url).await?;
+    let max = in_range("MaxNumberOfMessages", request.max_number_of_messages, 1, 10)?;
+    if max == 0 {
+        return Err(SqsError::invalid_value(
             "Value 0 for parameter MaxNumberOfMessages is invalid. Reason: Must be between 1 and 10, if provided.",
         ));
     }
     let visibility = request.visibility_timeout;
-    let visibility = bounded(VISIBILITY, visibility, queue.number(VISIBILITY), 43_200)?;
-    let wait = bounded(
+    let visibility = in_range(VISIBILITY, visibility, queue.number(VISIBILITY), 43_200)?;
+    let wait = in_range(
         "WaitTimeSeconds",
         request.wait_time_seconds,
         queue.number(WAIT),
@@ -94,39 +94,39 @@ pub async fn receive(ask: &Ask<'_>, request: Receive) -> Result<Received, Fault>
     let tasks = loop {
         let wait = until.saturating_duration_since(Instant::now());
         let claim = v1::ClaimRequest {
-            namespace: queue.place.namespace.clone(),
-            queues: vec![queue.place.queue.clone()],
-            tasks_max: most as u32,
+            namespace: queue.location.namespace.clone(),
+            queues: vec![queue.location.queue.clone()],
+            tasks_max: max as u32,
             wait_ms: wait.as_millis() as u64,
             lease_ms: if visibility == 0 {
-                BRIEF_MS
+                SHORT_LEASE_MS
             } else {
                 visibility * 1_000
             },
-            claim_id: match ask.invocation.as_str() {
+            claim_id: match ctx.invocation.as_str() {
                 "" => String::new(),
                 invocation => format!("{invocation} {round}"),
             },
-            worker: ask.worker.clone(),
+            worker: ctx.worker.clone(),
             ..v1::ClaimRequest::default()
         };
-        let claimed = ask.call(claim).await?.tasks;
+        let claimed = ctx.call(claim).await?.tasks;
         let is_dead = |claimed: &v1::ClaimedTask| {
-            let receives = claimed.task.as_ref().map_or(0, receives);
+            let receive_count = claimed.task.as_ref().map_or(0, receive_count);
             redrive
                 .as_ref()
-                .is_some_and(|redrive| receives > redrive.receives_max)
+                .is_some_and(|redrive| receive_count > redrive.receives_max)
         };
         let (dead, alive): (Vec<_>, Vec<_>) = claimed.into_iter().partition(is_dead);
         let none_is_dead = dead.is_empty();
         if let Some(redrive) = &redrive {
-            let moved = dead_letters::bury(ask, &queue, &redrive.target, dead).await;
+            let moved = dead_letters::move_all(ctx, &queue, &redrive.target, dead).await;
             // The claim has raised the receive count of the other messages, so they must be delivered. The move is
             // retried after the visibility timeout.
             match moved {
-                Err(fault) if alive.is_empty() => return Err(fault),
-                Err(fault) => tracing::warn!(
-                    error = fault.message,
+                Err(error) if alive.is_empty() => return Err(error),
+                Err(error) => tracing::warn!(
+                    error = error.message,
                     "failed to move a message to the dead-letter queue"
                 ),
                 Ok(()) => {}
@@ -144,29 +144,29 @@ pub async fn receive(ask: &Ask<'_>, request: Receive) -> Result<Received, Fault>
     if visibility == 0 && !tasks.is_empty() {
         let handles = tasks
             .iter()
-            .map(|(token, task)| Handle::new(*token, &task.id));
-        if let Err(fault) = show_again(ask, &queue, handles.collect()).await {
+            .map(|(token, task)| ReceiptHandle::new(*token, &task.id));
+        if let Err(error) = make_visible(ctx, &queue, handles.collect()).await {
             // Their short lease expires soon.
             tracing::debug!(
-                error = fault.message,
+                error = error.message,
                 "failed to make messages visible again"
             );
         }
     }
     let messages = tasks
         .iter()
-        .map(|(token, task)| show(&request, *token, task, queue.is_fifo()));
+        .map(|(token, task)| to_message(&request, *token, task, queue.is_fifo()));
     Ok(Received {
         messages: messages.collect(),
     })
 }
 
 /// Returns how often a task was given to a worker.
-fn receives(task: &v1::Task) -> u32 {
+fn receive_count(task: &v1::Task) -> u32 {
     task.attempts + task.abandonments
 }
 
-fn show(request: &Receive, token: u64, task: &v1::Task, is_fifo: bool) -> Shown {
+fn to_message(request: &Receive, token: u64, task: &v1::Task, is_fifo: bool) -> ReceivedMessage {
     let Message {
         body,
         mut attributes,
@@ -177,17 +177,20 @@ fn show(request: &Receive, token: u64, task: &v1::Task, is_fifo: bool) -> Shown 
         request
             .message_attribute_names
             .iter()
-            .any(|asked| match asked.strip_suffix(".*") {
+            .any(|requested| match requested.strip_suffix(".*") {
                 Some(prefix) => name.starts_with(prefix),
-                None => asked == "All" || asked == name,
+                None => requested == "All" || requested == name,
             })
     });
     // The store does not know when a message was received first. It was not earlier.
     let first_ms = task.created_ms.max(task.not_before_ms);
-    let facts = [
+    let computed = [
         ("SenderId", Some(ACCOUNT.to_owned())),
         ("SentTimestamp", Some(task.created_ms.to_string())),
-        ("ApproximateReceiveCount", Some(receives(task).to_string())),
+        (
+            "ApproximateReceiveCount",
+            Some(receive_count(task).to_string()),
+        ),
         (
             "ApproximateFirstReceiveTimestamp",
             Some(first_ms.to_string()),
@@ -199,27 +202,31 @@ fn show(request: &Receive, token: u64, task: &v1::Task, is_fifo: bool) -> Shown 
         ("MessageDeduplicationId", deduplication),
         ("SequenceNumber", sequence(&task.id).filter(|_| is_fifo)),
     ];
-    let facts = facts
+    let computed = computed
         .into_iter()
         .filter_map(|(name, value)| Some((name.to_owned(), value?)));
     let system = system
         .into_iter()
         .filter_map(|(name, value)| Some((name, value.string_value?)));
-    let asked = request
+    let requested = request
         .attribute_names
         .iter()
         .chain(&request.message_system_attribute_names);
-    let is_asked = |name: &str| asked.clone().any(|asked| asked == "All" || asked == name);
-    Shown {
+    let is_requested = |name: &str| {
+        requested
+            .clone()
+            .any(|requested| requested == "All" || requested == name)
+    };
+    ReceivedMessage {
         message_id: task.id.clone(),
-        receipt_handle: Handle::new(token, &task.id).to_string(),
+        receipt_handle: ReceiptHandle::new(token, &task.id).to_string(),
         digest: digest(&body),
         body,
-        attributes: facts
+        attributes: computed
             .chain(system)
-            .filter(|(name, _)| is_asked(name))
+            .filter(|(name, _)| is_requested(name))
             .collect(),
-        of_attributes: digest_of(&attributes),
+        attributes_digest: attributes_md5(&attributes),
         message_attributes: attributes,
     }
 }

@@ -7,24 +7,24 @@ use taskstore_api::v1;
 use uuid::{Builder, Uuid};
 
 use super::attributes::{BY_CONTENT, DELAY, RETENTION, SCOPE, SIZE};
-use super::batch::{Batch, One, Results};
-use super::context::Ask;
-use super::error::{Fault, Kind};
-use super::message::{self, Attributes, Message, digest, digest_of};
+use super::batch::{Batch, Results, Single};
+use super::context::Context;
+use super::error::{ErrorCode, SqsError, SqsResult};
+use super::message::{self, Attributes, Message, attributes_md5, digest};
 use super::queue_record::{Queue, find};
 use crate::auth::sigv4::hex;
-use crate::error::{Case, Problem};
+use crate::error::{Problem, Reason};
 use limits::PAYLOAD_BYTES_MAX;
 use service::clock::now_ms;
 
 /// How long a FIFO queue takes a message with the same deduplication id for the same message, in milliseconds.
-const SAME_MS: u64 = 300_000;
+const DEDUPLICATION_WINDOW_MS: u64 = 300_000;
 /// The prefix of the records that remember deduplication ids.
-const SENT: &str = "sqs/sent/";
+const DEDUPLICATION_KEYS: &str = "sqs/sent/";
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct New {
+pub struct SendEntry {
     #[serde(default)]
     message_body: String,
     delay_seconds: Option<i64>,
@@ -37,7 +37,7 @@ pub struct New {
 }
 
 #[derive(Serialize)]
-pub struct Sent {
+pub struct SendResult {
     #[serde(rename = "MessageId")]
     id: String,
     #[serde(rename = "MD5OfMessageBody")]
@@ -46,81 +46,83 @@ pub struct Sent {
         rename = "MD5OfMessageAttributes",
         skip_serializing_if = "Option::is_none"
     )]
-    of_attributes: Option<String>,
+    attributes_digest: Option<String>,
     #[serde(
         rename = "MD5OfMessageSystemAttributes",
         skip_serializing_if = "Option::is_none"
     )]
-    of_system: Option<String>,
+    system_digest: Option<String>,
     #[serde(rename = "SequenceNumber", skip_serializing_if = "Option::is_none")]
     sequence: Option<String>,
 }
 
-pub async fn one(ask: &Ask<'_>, request: One<New>) -> Result<Sent, Fault> {
-    let queue = find(ask, &request.queue_url).await?;
-    let mut sent = send(ask, &queue, vec![request.what]).await?;
+pub async fn one(ctx: &Context<'_>, request: Single<SendEntry>) -> SqsResult<SendResult> {
+    let queue = find(ctx, &request.queue_url).await?;
+    let mut sent = send(ctx, &queue, vec![request.content]).await?;
     sent.pop().expect("each message has a result")
 }
 
-pub async fn batch(ask: &Ask<'_>, request: Batch<New>) -> Result<Results<Sent>, Fault> {
-    let queue = find(ask, &request.queue_url).await?;
+pub async fn batch(ctx: &Context<'_>, request: Batch<SendEntry>) -> SqsResult<Results<SendResult>> {
+    let queue = find(ctx, &request.queue_url).await?;
     let (ids, new) = request.checked("SendMessageBatchRequestEntry")?;
     let bytes: usize = new.iter().map(|new| new.message_body.len()).sum();
     if bytes > PAYLOAD_BYTES_MAX {
         let message = format!(
             "Batch requests cannot be longer than {PAYLOAD_BYTES_MAX} bytes. You have sent {bytes} bytes."
         );
-        return Err(Fault::new(Kind::BatchRequestTooLong, message));
+        return Err(SqsError::new(ErrorCode::BatchRequestTooLong, message));
     }
-    Ok(Results::new(ids, send(ask, &queue, new).await?))
+    Ok(Results::new(ids, send(ctx, &queue, new).await?))
 }
 
 /// Returns a result for each message, in their order.
 async fn send(
-    ask: &Ask<'_>,
+    ctx: &Context<'_>,
     queue: &Queue,
-    new: Vec<New>,
-) -> Result<Vec<Result<Sent, Fault>>, Fault> {
+    new: Vec<SendEntry>,
+) -> SqsResult<Vec<SqsResult<SendResult>>> {
     if queue.is_fifo() {
         new.iter().try_for_each(|new| check_fifo(queue, new))?;
         let mut sent = Vec::new();
         for new in new {
-            sent.push(match ready(queue, new, Uuid::now_v7()) {
-                Ok(ready) => send_once(ask, queue, ready).await,
-                Err(fault) => Err(fault),
+            sent.push(match prepare(queue, new, Uuid::now_v7()) {
+                Ok(prepared) => send_deduplicated(ctx, queue, prepared).await,
+                Err(error) => Err(error),
             });
         }
         return Ok(sent);
     }
     let new = new.into_iter().enumerate();
     let mut results: Vec<_> = new
-        .map(|(index, new)| ready(queue, new, id(&ask.invocation, index)))
+        .map(|(index, new)| prepare(queue, new, id(&ctx.invocation, index)))
         .collect();
     let tasks = results.iter_mut().flatten();
-    let tasks: Vec<_> = tasks.map(|ready| std::mem::take(&mut ready.task)).collect();
+    let tasks: Vec<_> = tasks
+        .map(|prepared| std::mem::take(&mut prepared.task))
+        .collect();
     let mut created = match tasks.is_empty() {
         true => Vec::new(),
         false => {
             let create = v1::CreateBatchRequest {
-                namespace: queue.place.namespace.clone(),
-                queue: queue.place.queue.clone(),
+                namespace: queue.location.namespace.clone(),
+                queue: queue.location.queue.clone(),
                 tasks,
             };
-            ask.call(create).await?.results
+            ctx.call(create).await?.results
         }
     }
     .into_iter();
-    let sent = results.into_iter().map(|ready| {
-        let sent = ready?.sent;
+    let sent = results.into_iter().map(|prepared| {
+        let sent = prepared?.sent;
         let Some(v1::create_result::Result::Error(error)) =
             created.next().and_then(|item| item.result)
         else {
             return Ok(sent);
         };
         let problem = Problem::from(error);
-        match problem.case {
+        match problem.reason {
             // An earlier attempt of the same call created the task, perhaps with other timestamps.
-            Case::Duplicate | Case::TaskDiscarded | Case::TaskCancelled => Ok(sent),
+            Reason::Duplicate | Reason::TaskDiscarded | Reason::TaskCancelled => Ok(sent),
             _ => Err(problem.into()),
         }
     });
@@ -145,24 +147,24 @@ pub fn sequence(id: &str) -> Option<String> {
     Some(id.as_u128().to_string())
 }
 
-fn check_fifo(queue: &Queue, new: &New) -> Result<(), Fault> {
+fn check_fifo(queue: &Queue, new: &SendEntry) -> SqsResult<()> {
     if new
         .message_group_id
         .as_deref()
         .unwrap_or_default()
         .is_empty()
     {
-        return Err(Fault::missing("MessageGroupId"));
+        return Err(SqsError::missing("MessageGroupId"));
     }
-    if new.message_deduplication_id.is_none() && queue.set(BY_CONTENT) != Some("true") {
-        return Err(Fault::value(
+    if new.message_deduplication_id.is_none() && queue.explicit(BY_CONTENT) != Some("true") {
+        return Err(SqsError::invalid_value(
             "The queue should either have ContentBasedDeduplication enabled or MessageDeduplicationId provided \
              explicitly",
         ));
     }
     match new.delay_seconds {
         None | Some(0) => Ok(()),
-        Some(delay) => Err(Fault::value(format!(
+        Some(delay) => Err(SqsError::invalid_value(format!(
             "Value {delay} for parameter DelaySeconds is invalid. Reason: The request include parameter that is not \
              valid for this queue type."
         ))),
@@ -170,19 +172,19 @@ fn check_fifo(queue: &Queue, new: &New) -> Result<(), Fault> {
 }
 
 /// A task that can be created, and the answer.
-struct Ready {
+struct PreparedMessage {
     task: v1::NewTask,
-    sent: Sent,
+    sent: SendResult,
     deduplication: Option<String>,
 }
 
-fn ready(queue: &Queue, new: New, id: Uuid) -> Result<Ready, Fault> {
+fn prepare(queue: &Queue, new: SendEntry, id: Uuid) -> SqsResult<PreparedMessage> {
     if new.message_body.is_empty() {
-        return Err(Fault::missing("MessageBody"));
+        return Err(SqsError::missing("MessageBody"));
     }
     let delay = new.delay_seconds.unwrap_or(queue.number(DELAY) as i64);
     if !(0..=900).contains(&delay) {
-        return Err(Fault::value(format!(
+        return Err(SqsError::invalid_value(format!(
             "Value {delay} for parameter DelaySeconds is invalid. Reason: DelaySeconds must be >= 0 and <= 900."
         )));
     }
@@ -198,20 +200,20 @@ fn ready(queue: &Queue, new: New, id: Uuid) -> Result<Ready, Fault> {
         system: new.message_system_attributes,
         deduplication: deduplication.clone(),
     };
-    let most = queue.number(SIZE);
+    let max = queue.number(SIZE);
     let too_long = || {
-        Fault::value(format!(
-            "One or more parameters are invalid. Reason: Message must be shorter than {most} bytes."
+        SqsError::invalid_value(format!(
+            "One or more parameters are invalid. Reason: Message must be shorter than {max} bytes."
         ))
     };
-    if message.size() as u64 > most {
+    if message.size() as u64 > max {
         return Err(too_long());
     }
     let id = id.to_string();
-    let sent = Sent {
+    let sent = SendResult {
         digest: digest(&message.body),
-        of_attributes: digest_of(&message.attributes),
-        of_system: digest_of(&message.system),
+        attributes_digest: attributes_md5(&message.attributes),
+        system_digest: attributes_md5(&message.system),
         sequence: sequence(&id).filter(|_| queue.is_fifo()),
         id: id.clone(),
     };
@@ -235,11 +237,11 @@ fn ready(queue: &Queue, new: New, id: Uuid) -> Result<Ready, Fault> {
         group: new.message_group_id.unwrap_or_default(),
         // Without a word of the user, messages stay until somebody deletes them.
         start_by_ms: queue
-            .set(RETENTION)
+            .explicit(RETENTION)
             .map_or(0, |_| after(queue.number(RETENTION))),
         ..v1::NewTask::default()
     };
-    Ok(Ready {
+    Ok(PreparedMessage {
         task,
         sent,
         deduplication,
@@ -248,45 +250,49 @@ fn ready(queue: &Queue, new: New, id: Uuid) -> Result<Ready, Fault> {
 
 /// Creates a task, unless one with its deduplication id was created in the last five minutes. A record for each id says
 /// so, and is written together with the task.
-async fn send_once(ask: &Ask<'_>, queue: &Queue, ready: Ready) -> Result<Sent, Fault> {
-    use v1::{condition::Condition as Is, effect::Effect as Do};
-    let Ready { task, mut sent, .. } = ready;
-    let scope = match (queue.set(SCOPE), &task.group) {
+async fn send_deduplicated(
+    ctx: &Context<'_>,
+    queue: &Queue,
+    prepared: PreparedMessage,
+) -> SqsResult<SendResult> {
+    use v1::{condition::Condition, effect::Effect};
+    let PreparedMessage { task, mut sent, .. } = prepared;
+    let scope = match (queue.explicit(SCOPE), &task.group) {
         // Without the length, group `a/b` with id `c` would share a key with group `a` and id `b/c`.
         (Some("messageGroup"), group) if group.contains('/') => format!(":{}/{group}", group.len()),
         (Some("messageGroup"), group) => format!("/{group}"),
         _ => String::new(),
     };
-    let deduplication = ready.deduplication.unwrap_or_default();
+    let deduplication = prepared.deduplication.unwrap_or_default();
     // A queue that was deleted and made again knows none of the earlier ids.
-    let (name, created_ms) = (&queue.place.queue, queue.settings.created_ms);
-    let key = format!("{SENT}{name}/{created_ms}{scope}/{deduplication}");
-    let is_new = Is::Record(v1::RecordIs {
+    let (name, created_ms) = (&queue.location.queue, queue.settings.created_ms);
+    let key = format!("{DEDUPLICATION_KEYS}{name}/{created_ms}{scope}/{deduplication}");
+    let is_new = Condition::Record(v1::RecordIs {
         key: key.clone(),
         revision: 0,
     });
-    let note = Do::Put(v1::Put {
+    let marker = Effect::Put(v1::Put {
         key,
         value: sent.id.clone().into(),
-        ttl_ms: SAME_MS,
+        ttl_ms: DEDUPLICATION_WINDOW_MS,
     });
-    let create = Do::Create(v1::CreateTask {
-        queue: queue.place.queue.clone(),
+    let create = Effect::Create(v1::CreateTask {
+        queue: queue.location.queue.clone(),
         task: Some(task),
     });
     let write = v1::WriteRequest {
-        namespace: queue.place.namespace.clone(),
+        namespace: queue.location.namespace.clone(),
         conditions: vec![v1::Condition {
             condition: Some(is_new),
         }],
-        effects: [note, create]
+        effects: [marker, create]
             .map(|effect| v1::Effect {
                 effect: Some(effect),
             })
             .into(),
         ..v1::WriteRequest::default()
     };
-    let written = ask.call(write).await?;
+    let written = ctx.call(write).await?;
     if let Some(before) = written.found.first().filter(|_| !written.done) {
         sent.id = String::from_utf8_lossy(&before.value).into_owned();
         sent.sequence = sequence(&sent.id);

@@ -6,24 +6,25 @@ use serde::{Deserialize, Serialize};
 use taskstore_api::v1;
 
 use super::attributes::{self, Attributes};
-use super::context::Ask;
-use super::error::Fault;
+use super::batch::Empty;
+use super::context::Context;
+use super::error::{SqsError, SqsResult};
 use super::queue_record::{Queue, newest, write};
-use super::queues::{AtUrl, Nothing, check_redrive};
+use super::queues::{QueueRequest, check_redrive};
 use service::clock::now_ms;
 
 const TAGS_MAX: usize = 50;
 
 async fn change(
-    ask: &Ask<'_>,
+    ctx: &Context<'_>,
     url: &str,
-    change: impl Fn(&mut Queue) -> Result<(), Fault>,
-) -> Result<Nothing, Fault> {
+    change: impl Fn(&mut Queue) -> SqsResult<()>,
+) -> SqsResult<Empty> {
     loop {
-        let mut queue = newest(ask, &ask.address.at(url)).await?;
+        let mut queue = newest(ctx, &ctx.address.parse_url(url)).await?;
         change(&mut queue)?;
-        if write(ask, &queue).await? {
-            return Ok(Nothing {});
+        if write(ctx, &queue).await? {
+            return Ok(Empty {});
         }
     }
 }
@@ -38,25 +39,28 @@ pub struct GetAttributes {
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Shown {
+pub struct QueueAttributes {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     attributes: Attributes,
 }
 
-pub async fn get_attributes(ask: &Ask<'_>, request: GetAttributes) -> Result<Shown, Fault> {
-    let queue = newest(ask, &ask.address.at(&request.queue_url)).await?;
+pub async fn get_attributes(
+    ctx: &Context<'_>,
+    request: GetAttributes,
+) -> SqsResult<QueueAttributes> {
+    let queue = newest(ctx, &ctx.address.parse_url(&request.queue_url)).await?;
     if request.attribute_names.is_empty() {
         let attributes = Attributes::new();
-        return Ok(Shown { attributes });
+        return Ok(QueueAttributes { attributes });
     }
     let stats = v1::QueueStatsRequest {
-        namespace: queue.place.namespace.clone(),
-        queue: queue.place.queue.clone(),
+        namespace: queue.location.namespace.clone(),
+        queue: queue.location.queue.clone(),
         min_revision: None,
     };
-    let stats = ask.call(stats).await?;
+    let stats = ctx.call(stats).await?;
     let mut all = attributes::all(&queue.settings.attributes);
-    all.insert("QueueArn".into(), ask.address.arn(&queue.place));
+    all.insert("QueueArn".into(), ctx.address.arn(&queue.location));
     // A message that comes back is retryable for a millisecond.
     let visible = stats.available + stats.retryable;
     for (name, number) in [
@@ -73,7 +77,7 @@ pub async fn get_attributes(ask: &Ask<'_>, request: GetAttributes) -> Result<Sho
     }
     let names = &request.attribute_names;
     if names.iter().any(|name| name == "All") {
-        return Ok(Shown { attributes: all });
+        return Ok(QueueAttributes { attributes: all });
     }
     let unknown = names
         .iter()
@@ -82,7 +86,7 @@ pub async fn get_attributes(ask: &Ask<'_>, request: GetAttributes) -> Result<Sho
         return Err(attributes::unknown(name));
     }
     all.retain(|name, _| names.contains(name));
-    Ok(Shown { attributes: all })
+    Ok(QueueAttributes { attributes: all })
 }
 
 #[derive(Deserialize)]
@@ -93,17 +97,17 @@ pub struct SetAttributes {
     attributes: Attributes,
 }
 
-pub async fn set_attributes(ask: &Ask<'_>, request: SetAttributes) -> Result<Nothing, Fault> {
+pub async fn set_attributes(ctx: &Context<'_>, request: SetAttributes) -> SqsResult<Empty> {
     let given = attributes::checked(request.attributes)?;
     let set = given
         .iter()
         .filter_map(|(name, value)| Some((name.clone(), value.clone()?)));
-    let place = ask.address.at(&request.queue_url);
-    check_redrive(ask, &place, &set.collect()).await?;
-    change(ask, &request.queue_url, |queue| {
+    let location = ctx.address.parse_url(&request.queue_url);
+    check_redrive(ctx, &location, &set.collect()).await?;
+    change(ctx, &request.queue_url, |queue| {
         let fifo = given.get(attributes::FIFO);
         if fifo.is_some_and(|fifo| fifo.is_some() != queue.is_fifo()) {
-            return Err(Fault::value(
+            return Err(SqsError::invalid_value(
                 "FifoQueue can be set only when the queue is created.",
             ));
         }
@@ -131,24 +135,24 @@ pub struct Tags {
     tags: BTreeMap<String, String>,
 }
 
-pub async fn tags(ask: &Ask<'_>, request: AtUrl) -> Result<Tags, Fault> {
-    let queue = newest(ask, &ask.address.at(&request.queue_url)).await?;
+pub async fn tags(ctx: &Context<'_>, request: QueueRequest) -> SqsResult<Tags> {
+    let queue = newest(ctx, &ctx.address.parse_url(&request.queue_url)).await?;
     Ok(Tags {
         queue_url: request.queue_url,
         tags: queue.settings.tags,
     })
 }
 
-pub async fn tag(ask: &Ask<'_>, request: Tags) -> Result<Nothing, Fault> {
+pub async fn tag(ctx: &Context<'_>, request: Tags) -> SqsResult<Empty> {
     if request.tags.is_empty() {
-        return Err(Fault::missing("Tags"));
+        return Err(SqsError::missing("Tags"));
     }
-    change(ask, &request.queue_url, |queue| {
+    change(ctx, &request.queue_url, |queue| {
         queue.settings.tags.extend(request.tags.clone());
         match queue.settings.tags.len() > TAGS_MAX {
-            true => Err(Fault::value(format!(
+            true => Err(SqsError::invalid_value(format!(
                 "Too many tags added for queue {}.",
-                queue.place.queue
+                queue.location.queue
             ))),
             false => Ok(()),
         }
@@ -164,13 +168,13 @@ pub struct Untag {
     tag_keys: Vec<String>,
 }
 
-pub async fn untag(ask: &Ask<'_>, request: Untag) -> Result<Nothing, Fault> {
+pub async fn untag(ctx: &Context<'_>, request: Untag) -> SqsResult<Empty> {
     if request.tag_keys.is_empty() {
-        return Err(Fault::value(
+        return Err(SqsError::invalid_value(
             "Tag keys must be between 1 and 128 characters in length.",
         ));
     }
-    change(ask, &request.queue_url, |queue| {
+    change(ctx, &request.queue_url, |queue| {
         queue
             .settings
             .tags

@@ -6,39 +6,38 @@ use serde::Deserialize;
 use taskstore_api::v1;
 use taskstore_api::v1::settle::Action;
 
-use super::batch::{Batch, Done, One, Results};
-use super::context::Ask;
-use super::error::{Fault, Kind};
+use super::batch::{Batch, Empty, Results, Single};
+use super::context::Context;
+use super::error::{ErrorCode, SqsError, SqsResult};
 use super::queue_record::{Queue, find};
-use super::queues::Nothing;
-use super::receive::bounded;
-use crate::error::{Case, Problem};
+use super::receive::in_range;
+use crate::error::{Problem, Reason};
 use state::access::Right;
 
 /// Names a lease on a task.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Handle {
+pub struct ReceiptHandle {
     token: u64,
     id: String,
 }
 
-impl Handle {
-    pub fn new(token: u64, id: &str) -> Handle {
-        Handle {
+impl ReceiptHandle {
+    pub fn new(token: u64, id: &str) -> ReceiptHandle {
+        ReceiptHandle {
             token,
             id: id.to_owned(),
         }
     }
 
-    fn read(text: &str) -> Option<Handle> {
+    fn parse(text: &str) -> Option<ReceiptHandle> {
         let (token, id) = text.split_once('-')?;
         let token = token.parse().ok().filter(|token| *token > 0)?;
-        (!id.is_empty()).then(|| Handle::new(token, id))
+        (!id.is_empty()).then(|| ReceiptHandle::new(token, id))
     }
 
     pub fn lease(&self, queue: &Queue) -> Option<v1::Lease> {
         Some(v1::Lease {
-            namespace: queue.place.namespace.clone(),
+            namespace: queue.location.namespace.clone(),
             id: self.id.clone(),
             lease_token: self.token,
             ..v1::Lease::default()
@@ -46,7 +45,7 @@ impl Handle {
     }
 }
 
-impl fmt::Display for Handle {
+impl fmt::Display for ReceiptHandle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{}", self.token, self.id)
     }
@@ -54,79 +53,88 @@ impl fmt::Display for Handle {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Received {
+pub struct DeleteEntry {
     receipt_handle: String,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Hidden {
+pub struct VisibilityEntry {
     receipt_handle: String,
     visibility_timeout: Option<i64>,
 }
 
-pub async fn delete(ask: &Ask<'_>, request: One<Received>) -> Result<Nothing, Fault> {
-    let queue = find_for_worker(ask, &request.queue_url).await?;
-    check(&request.what.receipt_handle)?;
-    only(delete_all(ask, &queue, vec![request.what]).await?)
+pub async fn delete(ctx: &Context<'_>, request: Single<DeleteEntry>) -> SqsResult<Empty> {
+    let queue = find_for_worker(ctx, &request.queue_url).await?;
+    check(&request.content.receipt_handle)?;
+    single_result(delete_all(ctx, &queue, vec![request.content]).await?)
 }
 
-pub async fn delete_batch(ask: &Ask<'_>, request: Batch<Received>) -> Result<Results<Done>, Fault> {
-    let queue = find_for_worker(ask, &request.queue_url).await?;
-    let (ids, received) = request.checked("DeleteMessageBatchRequestEntry")?;
-    Ok(Results::new(ids, delete_all(ask, &queue, received).await?))
+pub async fn delete_batch(
+    ctx: &Context<'_>,
+    request: Batch<DeleteEntry>,
+) -> SqsResult<Results<Empty>> {
+    let queue = find_for_worker(ctx, &request.queue_url).await?;
+    let (ids, entries) = request.checked("DeleteMessageBatchRequestEntry")?;
+    Ok(Results::new(ids, delete_all(ctx, &queue, entries).await?))
 }
 
-pub async fn change_visibility(ask: &Ask<'_>, request: One<Hidden>) -> Result<Nothing, Fault> {
-    let queue = find_for_worker(ask, &request.queue_url).await?;
-    check(&request.what.receipt_handle)?;
-    only(hide(ask, &queue, vec![request.what]).await?)
+pub async fn change_visibility(
+    ctx: &Context<'_>,
+    request: Single<VisibilityEntry>,
+) -> SqsResult<Empty> {
+    let queue = find_for_worker(ctx, &request.queue_url).await?;
+    check(&request.content.receipt_handle)?;
+    single_result(set_visibility(ctx, &queue, vec![request.content]).await?)
 }
 
 pub async fn change_visibility_batch(
-    ask: &Ask<'_>,
-    request: Batch<Hidden>,
-) -> Result<Results<Done>, Fault> {
-    let queue = find_for_worker(ask, &request.queue_url).await?;
-    let (ids, hidden) = request.checked("ChangeMessageVisibilityBatchRequestEntry")?;
-    Ok(Results::new(ids, hide(ask, &queue, hidden).await?))
+    ctx: &Context<'_>,
+    request: Batch<VisibilityEntry>,
+) -> SqsResult<Results<Empty>> {
+    let queue = find_for_worker(ctx, &request.queue_url).await?;
+    let (ids, entries) = request.checked("ChangeMessageVisibilityBatchRequestEntry")?;
+    Ok(Results::new(
+        ids,
+        set_visibility(ctx, &queue, entries).await?,
+    ))
 }
 
 /// A settle names only a task, and the store reports a task that the caller may not see as missing, which would count as
 /// deleted. So check the queue in the URL here.
-async fn find_for_worker(ask: &Ask<'_>, url: &str) -> Result<Queue, Fault> {
-    let queue = find(ask, url).await?;
-    ask.authorize(Right::Work, &queue.place)?;
+async fn find_for_worker(ctx: &Context<'_>, url: &str) -> SqsResult<Queue> {
+    let queue = find(ctx, url).await?;
+    ctx.authorize(Right::Work, &queue.location)?;
     Ok(queue)
 }
 
 /// A request about one message says less about a malformed handle than a batch.
-fn check(handle: &str) -> Result<(), Fault> {
+fn check(handle: &str) -> SqsResult<()> {
     let message = "The input receipt handle is invalid.";
-    match Handle::read(handle) {
+    match ReceiptHandle::parse(handle) {
         Some(_) => Ok(()),
-        None => Err(Fault::new(Kind::ReceiptHandleIsInvalid, message)),
+        None => Err(SqsError::new(ErrorCode::ReceiptHandleIsInvalid, message)),
     }
 }
 
-fn only(mut results: Vec<Result<Done, Fault>>) -> Result<Nothing, Fault> {
-    let result = results.pop().expect("each handle has a result");
-    result.map(|_| Nothing {})
+fn single_result(mut results: Vec<SqsResult<Empty>>) -> SqsResult<Empty> {
+    results.pop().expect("each handle has a result")
 }
 
-fn in_batch(handle: &str) -> Result<Handle, Fault> {
+fn parse_handle(handle: &str) -> SqsResult<ReceiptHandle> {
     let message =
         || format!("The input receipt handle \"{handle}\" is not a valid receipt handle.");
-    Handle::read(handle).ok_or_else(|| Fault::new(Kind::ReceiptHandleIsInvalid, message()))
+    ReceiptHandle::parse(handle)
+        .ok_or_else(|| SqsError::new(ErrorCode::ReceiptHandleIsInvalid, message()))
 }
 
 /// Completes tasks. A worker whose time has run out has done its work all the same, so its message goes, too.
 async fn delete_all(
-    ask: &Ask<'_>,
+    ctx: &Context<'_>,
     queue: &Queue,
-    received: Vec<Received>,
-) -> Result<Vec<Result<Done, Fault>>, Fault> {
-    let handles = received.iter().map(|one| in_batch(&one.receipt_handle));
+    entries: Vec<DeleteEntry>,
+) -> SqsResult<Vec<SqsResult<Empty>>> {
+    let handles = entries.iter().map(|one| parse_handle(&one.receipt_handle));
     let handles: Vec<_> = handles.collect();
     let actions = handles.iter().cloned().map(|handle| {
         let lease = handle?.lease(queue);
@@ -135,35 +143,35 @@ async fn delete_all(
             ..v1::CompleteRequest::default()
         }))
     });
-    let mut errors = settle(ask, actions.collect()).await?;
+    let mut errors = settle(ctx, actions.collect()).await?;
     let stale = handles.into_iter().zip(&mut errors);
     let stale = stale.filter_map(|(handle, error)| {
         let problem = error
             .as_mut()
             .ok()?
-            .take_if(|problem| problem.case == Case::LeaseLost);
+            .take_if(|problem| problem.reason == Reason::LeaseLost);
         problem.and(Some((handle.ok()?.id, error)))
     });
     let (ids, stale): (Vec<_>, Vec<_>) = stale.unzip();
-    for (error, problem) in stale.into_iter().zip(delete_by_id(ask, queue, ids).await) {
+    for (error, problem) in stale.into_iter().zip(delete_by_id(ctx, queue, ids).await) {
         // This takes `Manage`. Without it the message is delivered again, as AWS documents for a stale handle.
-        *error = Ok(problem.filter(|problem| problem.case != Case::NotAllowed));
+        *error = Ok(problem.filter(|problem| problem.reason != Reason::NotAllowed));
     }
     let results = errors.into_iter().map(|error| match error? {
         Some(problem) if !is_gone(&problem) => Err(problem.into()),
-        _ => Ok(Done {}),
+        _ => Ok(Empty {}),
     });
     Ok(results.collect())
 }
 
 /// Deletes tasks regardless of their lease. Returns the error for each id, if any.
-async fn delete_by_id(ask: &Ask<'_>, queue: &Queue, ids: Vec<String>) -> Vec<Option<Problem>> {
+async fn delete_by_id(ctx: &Context<'_>, queue: &Queue, ids: Vec<String>) -> Vec<Option<Problem>> {
     let count = ids.len();
     if count == 0 {
         return Vec::new();
     }
     let act = v1::ActRequest {
-        namespace: queue.place.namespace.clone(),
+        namespace: queue.location.namespace.clone(),
         ids,
         action: v1::Action::Delete.into(),
         ..v1::ActRequest::default()
@@ -172,22 +180,22 @@ async fn delete_by_id(ask: &Ask<'_>, queue: &Queue, ids: Vec<String>) -> Vec<Opt
         Some(v1::act_result::Result::Error(error)) => Some(error.into()),
         _ => None,
     };
-    match ask.call(act).await {
+    match ctx.call(act).await {
         Ok(response) => response.results.into_iter().map(error).collect(),
         Err(problem) => vec![Some(problem); count],
     }
 }
 
-async fn hide(
-    ask: &Ask<'_>,
+async fn set_visibility(
+    ctx: &Context<'_>,
     queue: &Queue,
-    hidden: Vec<Hidden>,
-) -> Result<Vec<Result<Done, Fault>>, Fault> {
-    let actions = hidden.iter().map(|hidden| {
-        let handle = in_batch(&hidden.receipt_handle)?;
-        let seconds = bounded("VisibilityTimeout", hidden.visibility_timeout, 0, 43_200)?;
+    entries: Vec<VisibilityEntry>,
+) -> SqsResult<Vec<SqsResult<Empty>>> {
+    let actions = entries.iter().map(|entry| {
+        let handle = parse_handle(&entry.receipt_handle)?;
+        let seconds = in_range("VisibilityTimeout", entry.visibility_timeout, 0, 43_200)?;
         Ok(match seconds {
-            0 => back(queue, &handle),
+            0 => requeue(queue, &handle),
             seconds => Action::Extend(v1::ExtendRequest {
                 lease: handle.lease(queue),
                 lease_ms: seconds * 1_000,
@@ -195,13 +203,13 @@ async fn hide(
             }),
         })
     });
-    let errors = settle(ask, actions.collect()).await?;
-    let results = errors.into_iter().zip(&hidden).map(|(error, hidden)| match error? {
-        None => Ok(Done {}),
-        Some(error) if is_gone(&error) => Err(Fault::value(format!(
+    let errors = settle(ctx, actions.collect()).await?;
+    let results = errors.into_iter().zip(&entries).map(|(error, entry)| match error? {
+        None => Ok(Empty {}),
+        Some(error) if is_gone(&error) => Err(SqsError::invalid_value(format!(
             "Value {} for parameter ReceiptHandle is invalid. Reason: Message does not exist or is not available for \
              visibility timeout change.",
-            hidden.receipt_handle
+            entry.receipt_handle
         ))),
         Some(error) => Err(error.into()),
     });
@@ -210,17 +218,21 @@ async fn hide(
 
 /// Whether another worker has the message, or nobody any more.
 fn is_gone(problem: &Problem) -> bool {
-    matches!(problem.case, Case::LeaseLost | Case::TaskNotFound)
+    matches!(problem.reason, Reason::LeaseLost | Reason::TaskNotFound)
 }
 
 /// Makes messages visible again at once.
-pub async fn show_again(ask: &Ask<'_>, queue: &Queue, handles: Vec<Handle>) -> Result<(), Fault> {
-    let actions = handles.iter().map(|handle| Ok(back(queue, handle)));
-    settle(ask, actions.collect()).await.map(drop)
+pub async fn make_visible(
+    ctx: &Context<'_>,
+    queue: &Queue,
+    handles: Vec<ReceiptHandle>,
+) -> SqsResult<()> {
+    let actions = handles.iter().map(|handle| Ok(requeue(queue, handle)));
+    settle(ctx, actions.collect()).await.map(drop)
 }
 
 /// Gives a task back as one attempt. A release would not count, and some frameworks give up by the number of receives.
-fn back(queue: &Queue, handle: &Handle) -> Action {
+fn requeue(queue: &Queue, handle: &ReceiptHandle) -> Action {
     Action::Fail(v1::FailRequest {
         lease: handle.lease(queue),
         retry_after_ms: Some(0),
@@ -230,17 +242,17 @@ fn back(queue: &Queue, handle: &Handle) -> Action {
 
 /// Does what can be done. Returns the error of the store for each of those actions, where there is one.
 async fn settle(
-    ask: &Ask<'_>,
-    actions: Vec<Result<Action, Fault>>,
-) -> Result<Vec<Result<Option<Problem>, Fault>>, Fault> {
-    let good = actions.iter().flatten().cloned();
-    let settles = good.map(|action| v1::Settle {
+    ctx: &Context<'_>,
+    actions: Vec<SqsResult<Action>>,
+) -> SqsResult<Vec<SqsResult<Option<Problem>>>> {
+    let valid = actions.iter().flatten().cloned();
+    let settles = valid.map(|action| v1::Settle {
         action: Some(action),
     });
     let settles: Vec<v1::Settle> = settles.collect();
     let results = match settles.is_empty() {
         true => Vec::new(),
-        false => ask.call(v1::SettleBatchRequest { settles }).await?.results,
+        false => ctx.call(v1::SettleBatchRequest { settles }).await?.results,
     };
     let mut results = results.into_iter();
     let errors = actions.into_iter().map(|action| {
@@ -258,11 +270,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_handle_names_its_lease() {
-        let handle = Handle::new(7, "a-1");
-        assert_eq!(Handle::read(&handle.to_string()), Some(handle));
+    fn receipt_handles_round_trip() {
+        let handle = ReceiptHandle::new(7, "a-1");
+        assert_eq!(ReceiptHandle::parse(&handle.to_string()), Some(handle));
         for wrong in ["", "7", "7-", "0-a", "unknown-stuff", "-a"] {
-            assert_eq!(Handle::read(wrong), None, "{wrong}");
+            assert_eq!(ReceiptHandle::parse(wrong), None, "{wrong}");
         }
     }
 }

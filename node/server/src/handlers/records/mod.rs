@@ -8,10 +8,10 @@ use taskstore_api::v1;
 
 use crate::error::{ApiResult, Problem};
 use crate::handlers::create;
-use crate::handlers::operations::{Asked, Reply};
+use crate::handlers::operations::{MapResponse, Prepared};
 use crate::handlers::page_token;
-use crate::handlers::responses::fitting;
-use crate::handlers::{Arrival, or_minted, page_size, read, tasks};
+use crate::handlers::responses::expect_response;
+use crate::handlers::{RequestContext, local_read, or_new_id, page_size, tasks};
 use crate::protocol;
 use limits::*;
 use service::request::{ChangesAfter, Here, ListRecords, Records, Request, Response};
@@ -22,11 +22,11 @@ use state::record::effects::{CreateTask, ExtendLease, Release, SettleTask};
 use state::task::details::Details;
 use state::validate::{Fields, Invalid, REQUEST, each};
 
-pub fn get(request: v1::GetRecordsRequest) -> Asked<impl Reply<v1::GetRecordsResponse>> {
+pub fn get(request: v1::GetRecordsRequest) -> Prepared<impl MapResponse<v1::GetRecordsResponse>> {
     let namespace = REQUEST.name("namespace", &request.namespace)?;
     let keys = each("keys", &request.keys, |at, key| at.key("", key))?;
     let get = Request::GetRecords { namespace, keys };
-    Ok((read(get, request.min_revision, 0), |response| {
+    Ok((local_read(get, request.min_revision, 0), |response| {
         let found = records(response)?;
         Ok(v1::GetRecordsResponse {
             records: found.records.into_iter().map(record).collect(),
@@ -35,7 +35,9 @@ pub fn get(request: v1::GetRecordsRequest) -> Asked<impl Reply<v1::GetRecordsRes
     }))
 }
 
-pub fn list(request: v1::ListRecordsRequest) -> Asked<impl Reply<v1::ListRecordsResponse>> {
+pub fn list(
+    request: v1::ListRecordsRequest,
+) -> Prepared<impl MapResponse<v1::ListRecordsResponse>> {
     let page_size = page_size(request.page_size);
     let mut list = ListRecords {
         namespace: REQUEST.name("namespace", &request.namespace)?,
@@ -45,13 +47,13 @@ pub fn list(request: v1::ListRecordsRequest) -> Asked<impl Reply<v1::ListRecords
         after: None,
     };
     if !request.page_token.is_empty() {
-        list.after = Some(page_token::read_key(&request.page_token, &list)?);
+        list.after = Some(page_token::decode_records(&request.page_token, &list)?);
     }
-    let ask = read(Request::ListRecords(list.clone()), request.min_revision, 0);
-    Ok((ask, move |response| {
+    let query = local_read(Request::ListRecords(list.clone()), request.min_revision, 0);
+    Ok((query, move |response| {
         let page = records(response)?;
         let last = page.records.last().filter(|_| page.more);
-        let next_page_token = last.map(|last| page_token::write_key(&last.key, &list));
+        let next_page_token = last.map(|last| page_token::encode_records(&last.key, &list));
         Ok(v1::ListRecordsResponse {
             next_page_token: next_page_token.unwrap_or_default(),
             records: page.records.into_iter().map(record).collect(),
@@ -60,7 +62,7 @@ pub fn list(request: v1::ListRecordsRequest) -> Asked<impl Reply<v1::ListRecords
     }))
 }
 
-pub fn changes(request: v1::ChangesRequest) -> Asked<impl Reply<v1::ChangesResponse>> {
+pub fn changes(request: v1::ChangesRequest) -> Prepared<impl MapResponse<v1::ChangesResponse>> {
     let after_key = match request.after_key.as_str() {
         "" => None,
         key => Some(REQUEST.key("after_key", key)?),
@@ -74,7 +76,7 @@ pub fn changes(request: v1::ChangesRequest) -> Asked<impl Reply<v1::ChangesRespo
     let (wait_ms, by) = (request.wait_ms, None);
     let changes = Here::Changes { ask, wait_ms, by };
     Ok((Request::Here(changes), |response| {
-        let found = fitting!(response, Response::Changes(found) => found)?;
+        let found = expect_response!(response, Response::Changes(found) => found)?;
         let changes = found.changes.into_iter().map(|change| v1::Change {
             record: Some(record(change.record)),
             removed: change.removed,
@@ -90,7 +92,7 @@ pub fn changes(request: v1::ChangesRequest) -> Asked<impl Reply<v1::ChangesRespo
     }))
 }
 
-pub fn write(request: v1::WriteRequest, arrival: Arrival) -> ApiResult<Request> {
+pub fn write(request: v1::WriteRequest, context: RequestContext) -> ApiResult<Request> {
     let namespace = REQUEST.name("namespace", &request.namespace)?;
     let parts = request.conditions.len() + request.effects.len();
     REQUEST.items("effects", parts, WRITE_PARTS_MAX)?;
@@ -98,18 +100,18 @@ pub fn write(request: v1::WriteRequest, arrival: Arrival) -> ApiResult<Request> 
         self::condition(at, condition, &namespace)
     })?;
     let effects = each("effects", request.effects, |at, effect| {
-        self::effect(at, effect, &namespace, arrival)
+        self::effect(at, effect, &namespace, context)
     })?;
     let bytes = effects.iter().map(|effect| effect.rule().bytes()).sum();
     REQUEST.fits("effects", bytes, WRITE_BYTES_MAX)?;
     Ok(Request::WriteRecords {
-        write: whole(namespace, request.request_id, conditions, effects),
+        write: transaction(namespace, request.request_id, conditions, effects),
         wait_ms: request.wait_ms,
     })
 }
 
 /// Makes a write of its checked parts.
-fn whole(
+fn transaction(
     namespace: Name,
     request_id: String,
     conditions: Vec<Condition>,
@@ -117,7 +119,7 @@ fn whole(
 ) -> Write {
     Write {
         namespace,
-        request_id: or_minted(request_id),
+        request_id: or_new_id(request_id),
         body_hash: body_hash(&conditions, &effects),
         conditions,
         effects,
@@ -129,7 +131,7 @@ fn whole(
 /// form of level 4: a copy may have another trace, another encoder, or come after the store was raised.
 fn body_hash(conditions: &[Condition], effects: &[Effect]) -> [u8; 16] {
     let (mut typed, mut details) = (Vec::new(), Vec::new());
-    for (place, effect) in effects.iter().enumerate() {
+    for (index, effect) in effects.iter().enumerate() {
         let Effect::CreateTask(create) = effect else {
             typed.push(Cow::Borrowed(effect));
             continue;
@@ -137,7 +139,7 @@ fn body_hash(conditions: &[Condition], effects: &[Effect]) -> [u8; 16] {
         typed.push(Cow::Owned(create.clone().at_level(4)));
         let deciding = create.new.extras.details.as_deref().map(Details::deciding);
         if let Some(fields) = deciding.filter(|fields| !fields.is_empty()) {
-            details.push((place, fields));
+            details.push((index, fields));
         }
     }
     let mut hasher = blake3::Hasher::new();
@@ -153,39 +155,44 @@ fn body_hash(conditions: &[Condition], effects: &[Effect]) -> [u8; 16] {
 }
 
 /// Returns the error for a message that has none of its fields.
-fn none_of(at: Fields, message: &str) -> Invalid {
+fn empty_oneof(at: Fields, message: &str) -> Invalid {
     let fields = protocol::message(message).fields.iter();
     let names: Vec<&str> = fields.map(|field| field.name).collect();
     at.invalid("", format!("must have one of {}", names.join(", ")))
 }
 
 fn condition(at: Fields, condition: v1::Condition, namespace: &Name) -> ApiResult<Condition> {
-    use v1::condition::Condition as Asked;
+    use v1::condition::Condition as Proto;
     match condition.condition {
-        Some(Asked::Record(record)) => Ok(Condition::Record {
+        Some(Proto::Record(record)) => Ok(Condition::Record {
             key: at.key("key", &record.key)?,
             revision: record.revision,
         }),
-        Some(Asked::Lease(lease)) => Ok(Condition::Lease(held_in(at, Some(lease), namespace)?)),
-        None => Err(none_of(at, "Condition").into()),
+        Some(Proto::Lease(lease)) => Ok(Condition::Lease(held_in(at, Some(lease), namespace)?)),
+        None => Err(empty_oneof(at, "Condition").into()),
     }
 }
 
-fn effect(at: Fields, effect: v1::Effect, namespace: &Name, arrival: Arrival) -> ApiResult<Effect> {
-    use v1::effect::Effect as Asked;
+fn effect(
+    at: Fields,
+    effect: v1::Effect,
+    namespace: &Name,
+    context: RequestContext,
+) -> ApiResult<Effect> {
+    use v1::effect::Effect as Proto;
     match effect.effect {
-        Some(Asked::Create(create)) => {
+        Some(Proto::Create(create)) => {
             let task = create
                 .task
                 .filter(|task| !task.id.is_empty())
                 .ok_or_else(|| at.invalid("id", "is required"))?;
-            let new = create::new_task(at, task, arrival)?;
+            let new = create::new_task(at, task, context)?;
             let queue = at.name("queue", &create.queue)?;
-            Ok(CreateTask { queue, new }.at_level(arrival.level))
+            Ok(CreateTask { queue, new }.at_level(context.level))
         }
-        Some(Asked::Settle(settle)) => self::settle(at, settle, namespace),
+        Some(Proto::Settle(settle)) => self::settle(at, settle, namespace),
         Some(on_record) => Ok(Effect::on_record(at, on_record)?),
-        None => Err(none_of(at, "Effect").into()),
+        None => Err(empty_oneof(at, "Effect").into()),
     }
 }
 
@@ -244,28 +251,33 @@ fn held_in(at: Fields, mut lease: Option<v1::Lease>, namespace: &Name) -> ApiRes
 
 /// Checks a lease that may be one of a task or of a record. Returns its namespace, too.
 pub fn held(at: Fields, lease: Option<v1::Lease>) -> ApiResult<(Name, Held)> {
-    let Some(of_record) = lease.as_ref().filter(|lease| !lease.key.is_empty()) else {
+    let Some(on_record) = lease.as_ref().filter(|lease| !lease.key.is_empty()) else {
         let lease = tasks::lease(at, lease)?;
         let (id, token) = (lease.id, lease.token);
         return Ok((lease.namespace, Held::Task { id, token }));
     };
-    if !of_record.id.is_empty() {
+    if !on_record.id.is_empty() {
         return Err(at.invalid("key", "cannot be combined with id").into());
     }
-    if of_record.lease_token == 0 {
+    if on_record.lease_token == 0 {
         let bound = "is required";
         return Err(at.invalid("lease_token", bound).into());
     }
-    let namespace = at.name("namespace", &of_record.namespace)?;
-    let key = at.key("key", &of_record.key)?;
-    let token = Token(of_record.lease_token);
+    let namespace = at.name("namespace", &on_record.namespace)?;
+    let key = at.key("key", &on_record.key)?;
+    let token = Token(on_record.lease_token);
     Ok((namespace, Held::Record { key, token }))
 }
 
 /// Returns the command that extends the lease on a record.
 pub fn extend(namespace: Name, held: Held, lease_ms: u64) -> Command {
     let effect = Effect::Extend(ExtendLease { held, lease_ms });
-    Command::Write(whole(namespace, String::new(), Vec::new(), vec![effect]))
+    Command::Write(transaction(
+        namespace,
+        String::new(),
+        Vec::new(),
+        vec![effect],
+    ))
 }
 
 /// Returns the command that ends the lease on a record. A retry gets the same answer, because the request id
@@ -274,24 +286,24 @@ pub fn release(namespace: Name, key: Key, token: Token) -> Command {
     let of_key = blake3::hash(key.as_str().as_bytes()).to_hex();
     let request_id = format!("release-{}-{}", token.0, &of_key[..32]);
     let effect = Effect::Release(Release { key, token });
-    Command::Write(whole(namespace, request_id, Vec::new(), vec![effect]))
+    Command::Write(transaction(namespace, request_id, Vec::new(), vec![effect]))
 }
 
 fn records(response: Response) -> ApiResult<Records> {
-    fitting!(response, Response::Records(records) => records)
+    expect_response!(response, Response::Records(records) => records)
 }
 
 fn outcome(response: Response) -> ApiResult<Result<Written, Refused>> {
-    fitting!(response,
+    expect_response!(response,
         Response::Outcome(Outcome::Written(written)) => written,
         Response::Acquired { written, .. } => Ok(written),
     )
 }
 
 pub fn written(response: Response) -> ApiResult<v1::WriteResponse> {
-    let written = outcome(response)?.map_err(|refused| {
-        let problem = Problem::from(refused.why);
-        match refused.at {
+    let written = outcome(response)?.map_err(|failed| {
+        let problem = Problem::from(failed.why);
+        match failed.at {
             None => problem,
             Some(at) => {
                 let at = match at {
@@ -302,7 +314,7 @@ pub fn written(response: Response) -> ApiResult<v1::WriteResponse> {
                     detail: format!("{at}: {}", problem.detail),
                     ..problem
                 }
-                .fact("field", at)
+                .with("field", at)
             }
         }
     })?;

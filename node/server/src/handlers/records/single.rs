@@ -2,11 +2,11 @@
 
 use taskstore_api::v1;
 
-use super::{outcome, record, records, whole};
-use crate::error::{ApiResult, Case, Problem};
-use crate::handlers::operations::{Asked, Reply};
+use super::{outcome, record, records, transaction};
+use crate::error::{ApiResult, Problem, Reason};
+use crate::handlers::operations::{MapResponse, Prepared};
 use crate::handlers::responses;
-use crate::handlers::{read, tasks};
+use crate::handlers::{local_read, tasks};
 use service::request::{Request, Response};
 use state::id::{Key, Token};
 use state::record::command::{Condition, Effect, Held};
@@ -14,14 +14,14 @@ use state::record::effects::{Acquire, Delete, Put};
 use state::validate::REQUEST;
 
 /// A record as its caller knows it.
-struct Known {
+struct Target {
     key: Key,
     /// The token of the caller's lease, or 0.
     lease_token: u64,
 }
 
 /// The fields that all writes of one record have.
-struct Single {
+struct WriteOptions {
     namespace: String,
     request_id: String,
     lease_token: u64,
@@ -29,8 +29,8 @@ struct Single {
     wait_ms: u64,
 }
 
-impl Single {
-    fn ask(self, key: Key, effect: Effect) -> ApiResult<(Request, Known)> {
+impl WriteOptions {
+    fn into_request(self, key: Key, effect: Effect) -> ApiResult<(Request, Target)> {
         let namespace = REQUEST.name("namespace", &self.namespace)?;
         let revision = self.if_revision.map(|revision| Condition::Record {
             key: key.clone(),
@@ -44,14 +44,14 @@ impl Single {
         });
         let conditions = revision.into_iter().chain(held).collect();
         let write = Request::WriteRecords {
-            write: whole(namespace, self.request_id, conditions, vec![effect]),
+            write: transaction(namespace, self.request_id, conditions, vec![effect]),
             wait_ms: self.wait_ms,
         };
-        let known = Known {
+        let target = Target {
             key,
             lease_token: self.lease_token,
         };
-        Ok((write, known))
+        Ok((write, target))
     }
 }
 
@@ -59,52 +59,56 @@ fn key(key: &str) -> ApiResult<Key> {
     Ok(REQUEST.key("key", key)?)
 }
 
-pub fn get(request: v1::GetRecordRequest) -> Asked<impl Reply<v1::Record>> {
+pub fn get(request: v1::GetRecordRequest) -> Prepared<impl MapResponse<v1::Record>> {
     let key = key(&request.key)?;
     let get = Request::GetRecords {
         namespace: REQUEST.name("namespace", &request.namespace)?,
         keys: vec![key.clone()],
     };
-    Ok((read(get, request.min_revision, 0), move |response| {
+    Ok((local_read(get, request.min_revision, 0), move |response| {
         let found = records(response)?.records.pop();
         found.map(record).ok_or_else(|| {
-            Problem::new(Case::RecordNotFound, format!("there is no record {key}"))
-                .fact("key", &key)
+            Problem::new(Reason::RecordNotFound, format!("there is no record {key}"))
+                .with("key", &key)
         })
     }))
 }
 
-pub fn put(request: v1::PutRecordRequest) -> Asked<impl Reply<v1::RecordWritten>> {
+pub fn put(request: v1::PutRecordRequest) -> Prepared<impl MapResponse<v1::RecordWritten>> {
     let put = v1::Put {
         key: request.key,
         value: request.value,
         ttl_ms: request.ttl_ms,
     };
     let put = Put::read(REQUEST, put)?;
-    let single = Single {
+    let options = WriteOptions {
         namespace: request.namespace,
         request_id: request.request_id,
         lease_token: request.lease_token,
         if_revision: request.if_revision,
         wait_ms: 0,
     };
-    single.ask(put.key.clone(), Effect::Put(put)).map(written)
+    options
+        .into_request(put.key.clone(), Effect::Put(put))
+        .map(written)
 }
 
-pub fn delete(request: v1::DeleteRecordRequest) -> Asked<impl Reply<v1::RecordWritten>> {
+pub fn delete(request: v1::DeleteRecordRequest) -> Prepared<impl MapResponse<v1::RecordWritten>> {
     let key = key(&request.key)?;
     let effect = Effect::Delete(Delete { key: key.clone() });
-    let single = Single {
+    let options = WriteOptions {
         namespace: request.namespace,
         request_id: request.request_id,
         lease_token: request.lease_token,
         if_revision: request.if_revision,
         wait_ms: 0,
     };
-    single.ask(key, effect).map(written)
+    options.into_request(key, effect).map(written)
 }
 
-pub fn acquire(request: v1::AcquireRecordRequest) -> Asked<impl Reply<v1::RecordAcquired>> {
+pub fn acquire(
+    request: v1::AcquireRecordRequest,
+) -> Prepared<impl MapResponse<v1::RecordAcquired>> {
     let acquire = v1::Acquire {
         key: request.key,
         holder: request.holder,
@@ -112,29 +116,29 @@ pub fn acquire(request: v1::AcquireRecordRequest) -> Asked<impl Reply<v1::Record
         drop: request.drop,
     };
     let acquire = Acquire::read(REQUEST, acquire)?;
-    let asked_ms = acquire.lease_ms;
-    let single = Single {
+    let requested_ms = acquire.lease_ms;
+    let options = WriteOptions {
         namespace: request.namespace,
         request_id: request.request_id,
         lease_token: 0,
         if_revision: None,
         wait_ms: request.wait_ms,
     };
-    let (write, known) = single.ask(acquire.key.clone(), Effect::Acquire(acquire))?;
+    let (write, target) = options.into_request(acquire.key.clone(), Effect::Acquire(acquire))?;
     Ok((write, move |response: Response| {
         let lease_ms = match &response {
             Response::Acquired { lease_ms, .. } => *lease_ms,
             // Below feature level 3 a leader does not tell other members what is left of the lease.
-            _ => asked_ms,
+            _ => requested_ms,
         };
         Ok(v1::RecordAcquired {
-            lease_token: done(response, &known)?,
+            lease_token: committed_revision(response, &target)?,
             lease_ms,
         })
     }))
 }
 
-pub fn release(request: v1::ReleaseRecordRequest) -> Asked<impl Reply<v1::RecordWritten>> {
+pub fn release(request: v1::ReleaseRecordRequest) -> Prepared<impl MapResponse<v1::RecordWritten>> {
     let lease = v1::Lease {
         namespace: request.namespace,
         key: key(&request.key)?.to_string(),
@@ -150,33 +154,36 @@ pub fn release(request: v1::ReleaseRecordRequest) -> Asked<impl Reply<v1::Record
 }
 
 /// Returns the revision of the write, or what stood in its way.
-fn done(response: Response, known: &Known) -> ApiResult<u64> {
-    let written = outcome(response)?.map_err(|refused| Problem::from(refused.why))?;
+fn committed_revision(response: Response, target: &Target) -> ApiResult<u64> {
+    let written = outcome(response)?.map_err(|failed| Problem::from(failed.why))?;
     if written.done {
         return Ok(written.revision);
     }
-    let key = &known.key;
+    let key = &target.key;
     let found = written.found.into_iter().next().map(record);
-    let (case, detail) = match &found {
-        Some(found) if ![0, known.lease_token].contains(&found.lease_token) => (
-            Case::LeaseHeld,
+    let (reason, detail) = match &found {
+        Some(found) if ![0, target.lease_token].contains(&found.lease_token) => (
+            Reason::LeaseHeld,
             format!("record {key} is leased for another {} ms", found.lease_ms),
         ),
         Some(found) => (
-            Case::RevisionMismatch,
+            Reason::RevisionMismatch,
             format!("record {key} has revision {}", found.revision),
         ),
-        None => (Case::RevisionMismatch, format!("there is no record {key}")),
+        None => (
+            Reason::RevisionMismatch,
+            format!("there is no record {key}"),
+        ),
     };
     Err(Problem {
         record: found.map(Box::new),
-        ..Problem::new(case, detail).fact("key", key)
+        ..Problem::new(reason, detail).with("key", key)
     })
 }
 
-fn written((write, known): (Request, Known)) -> (Request, impl Reply<v1::RecordWritten>) {
+fn written((write, target): (Request, Target)) -> (Request, impl MapResponse<v1::RecordWritten>) {
     (write, move |response| {
-        let revision = done(response, &known)?;
+        let revision = committed_revision(response, &target)?;
         Ok(v1::RecordWritten { revision })
     })
 }
