@@ -28,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 const CLIENTS_CA_FILE: &str = "clients-ca.crt";
 
-/// Reports each create, then answers it once the test lets it through.
+/// Reports each create, and responds once the test adds a permit.
 struct Gate {
     arrived: mpsc::UnboundedSender<()>,
     through: Semaphore,
@@ -111,8 +111,7 @@ fn client(address: &str, trust: Trust) -> TaskStoreClient {
     .unwrap()
 }
 
-/// Returns the error of a client that is not served. On a busy machine a single handshake may take a good part
-/// of a second, hence the deadline.
+/// Returns the error of a client that is rejected. The deadline allows for slow handshakes on a busy machine.
 async fn rejection(client: &TaskStoreClient) -> String {
     let short = client.clone().with_deadline(Duration::from_secs(2));
     short.create(create()).await.unwrap_err().message
@@ -134,7 +133,7 @@ impl Ca {
         }
     }
 
-    /// Returns a certificate and its key, good for a client as well as for a server.
+    /// Returns a certificate and key for a client or a server.
     fn issue(&self) -> (String, String) {
         let key = KeyPair::generate().unwrap();
         let params = CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
@@ -194,7 +193,7 @@ async fn mutual_tls_accepts_a_client_only_while_its_ca_is_trusted() {
 
     let known = client(&port.address, own.trust_as(first.identity()));
     known.create(create()).await.unwrap();
-    // Whether the client sees the server's TLS alert or the closed connection first is a matter of chance.
+    // The client may see either the TLS alert or the closed connection first.
     let is_rejected = |message: &str| {
         message.contains("connection error") || message.contains("connection closed")
     };
@@ -328,7 +327,7 @@ async fn a_renewed_certificate_is_used_from_the_next_handshake() {
     port.served.await.unwrap();
 }
 
-/// Sends one request over HTTP/1.1 on a connection that closes after the answer.
+/// Sends a raw HTTP/1.1 request and reads until the connection closes.
 async fn http1(address: &str, request: &str) -> String {
     let mut socket = TcpStream::connect(address).await.unwrap();
     socket.write_all(request.as_bytes()).await.unwrap();

@@ -1,4 +1,5 @@
-//! The one table of errors. It says what a client sees for everything that can go wrong, in both protocols.
+//! The table of error reasons, and the conversion of every internal error to one. Each protocol renders a [`Problem`]
+//! in its own format.
 
 use http::StatusCode;
 use taskstore_api::v1;
@@ -16,7 +17,7 @@ pub const DOMAIN: &str = "taskstore.dev";
 pub const DETAIL_BYTES_MAX: usize = 512;
 const FIELD_BYTES_MAX: usize = 128;
 
-/// Makes an enum of the table's rows.
+/// Each row is `Variant: gRPC code, HTTP status, reason, title`.
 macro_rules! reasons {
     ($($(#[$doc:meta])* $reason:ident: $code:ident, $status:literal, $name:literal, $title:literal;)+) => {
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,27 +64,23 @@ reasons! {
     RequestIdReused: InvalidArgument, 422, "REQUEST_ID_REUSED", "a different transaction has this request id";
     NotANumber: FailedPrecondition, 409, "NOT_A_NUMBER", "the value is not a decimal number";
     Compacted: OutOfRange, 410, "COMPACTED", "the revision has been compacted";
-    /// HTTP only, as are the next two: the record of the path does not exist.
+    /// HTTP only, as are the next two.
     RecordNotFound: NotFound, 404, "RECORD_NOT_FOUND", "record not found";
     RevisionMismatch: FailedPrecondition, 412, "REVISION_MISMATCH", "revision mismatch";
     LeaseHeld: FailedPrecondition, 409, "LEASE_HELD", "the record is leased by another holder";
     ScheduleNotFound: NotFound, 404, "SCHEDULE_NOT_FOUND", "schedule not found";
-    /// The caller has seen a later incarnation than this member's.
+    /// The client has seen a later incarnation than this member's.
     WrongIncarnation: FailedPrecondition, 421, "WRONG_INCARNATION", "the member belongs to an earlier incarnation";
-    /// A browser sent it for another site than the store's page, or to a name that may be that of a website.
+    /// A cross-site or DNS rebinding request from a browser.
     OtherSite: PermissionDenied, 403, "OTHER_SITE", "cross-site request rejected";
     TokenMissing: Unauthenticated, 401, "TOKEN_MISSING", "authentication required";
     TokenExpired: Unauthenticated, 401, "TOKEN_EXPIRED", "token expired";
     TokenInvalid: Unauthenticated, 401, "TOKEN_INVALID", "invalid token";
-    /// No rule of the store allows it.
     NotAllowed: PermissionDenied, 403, "NOT_ALLOWED", "permission denied";
-    /// HTTP only: nothing is served under this path.
     PathNotFound: Unimplemented, 404, "PATH_NOT_FOUND", "path not found";
-    /// HTTP only: the path does not accept this method.
+    /// HTTP only, as is the next one.
     MethodNotAllowed: Unimplemented, 405, "METHOD_NOT_ALLOWED", "method not allowed";
-    /// HTTP only: the body is compressed.
     BodyCompressed: Unimplemented, 415, "BODY_COMPRESSED", "compressed bodies are not supported";
-    /// A defect of the store itself.
     Internal: Internal, 500, "INTERNAL", "internal error";
 }
 
@@ -103,14 +100,15 @@ impl Reason {
 
 pub type ApiResult<T> = Result<T, Problem>;
 
-/// An error on its way to a client. `facts` name the field, limit or id at fault, for programs.
+/// An error for a client, named after the problem details of RFC 9457. `metadata` identifies the offending field, limit
+/// or id in machine-readable form.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Problem {
     pub reason: Reason,
     pub detail: String,
     pub metadata: Vec<(&'static str, String)>,
     pub retry_after_ms: Option<u64>,
-    /// The record that stood in the way. Only HTTP shows it.
+    /// The conflicting record. Only HTTP reports it.
     pub record: Option<Box<v1::Record>>,
 }
 
@@ -125,8 +123,7 @@ impl Problem {
         }
     }
 
-    /// Returns the error for an invalid field. `bound` is the rule that the field breaks, worded to follow
-    /// the field's name.
+    /// `bound` is the violated constraint, worded to follow the field name: "must be 0 to 9".
     pub fn field(field: impl Into<String>, bound: impl Into<String>) -> Problem {
         Problem::for_field(Reason::InvalidField, field.into(), bound.into())
     }
@@ -155,18 +152,16 @@ impl Problem {
         self
     }
 
-    /// Names the bound at which the store is.
     fn with_limit(self, bound: String) -> Problem {
         self.with("bound", bound).retry_after_ms(FULL_RETRY_MS)
     }
 
-    /// Returns the error for something that is compressed.
     pub fn compressed(reason: Reason, what: &str) -> Problem {
         let detail = format!("{what} is compressed, which the store does not support");
         Problem::new(reason, detail).with(ACCEPT_ENCODING_KEY, "identity")
     }
 
-    /// Converts the error to the result of one item of a batch.
+    /// Converts the error to the result of a batch item.
     pub fn into_item(self) -> v1::ItemError {
         v1::ItemError {
             code: self.reason.code() as i32,
@@ -176,12 +171,10 @@ impl Problem {
     }
 }
 
-/// The fact that tells a caller what it can send instead of something compressed.
+/// The metadata key for the encodings that the store accepts.
 pub(crate) const ACCEPT_ENCODING_KEY: &str = "accept_encoding";
 
-/// Retry advice for a request that was refused because of a full disk, in milliseconds.
 const DISK_RETRY_MS: u64 = 5_000;
-/// The same for a request that was refused because of a bound.
 const FULL_RETRY_MS: u64 = 1_000;
 
 impl From<v1::ItemError> for Problem {

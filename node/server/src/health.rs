@@ -1,4 +1,4 @@
-//! The health port, plain HTTP for kubelets and scrapers: `/live`, `/ready` and `/metrics`.
+//! The health port: plain HTTP with `/live` and `/ready` for probes, and `/metrics` for Prometheus.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use service::metrics::Metrics;
 pub struct Health {
     pub readiness: watch::Receiver<Readiness>,
     pub metrics: Arc<Metrics>,
-    /// Updates the gauges right before they are read.
+    /// Updates the gauges before each scrape.
     pub refresh: Arc<dyn Fn(&Metrics) + Send + Sync>,
 }
 
@@ -36,7 +36,7 @@ async fn ready(State(health): State<Health>) -> (StatusCode, String) {
 
 async fn metrics(State(health): State<Health>) -> impl IntoResponse {
     let (refresh, metrics) = (health.refresh.clone(), health.metrics.clone());
-    // A survey of many queues would hold up all others on this thread.
+    // Scanning many queues would block this runtime thread.
     let _ = tokio::task::spawn_blocking(move || refresh(&metrics)).await;
     let content_type = "application/openmetrics-text; version=1.0.0; charset=utf-8";
     (

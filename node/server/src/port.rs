@@ -15,12 +15,11 @@ use crate::net::body::RequestBudget;
 use crate::net::connection::ConnectionState;
 use limits::{CALL_MS_MAX, WAIT_MS_MAX};
 
-/// Time after which a request is given up, whatever holds it up: a body that never ends, or a stuck service.
+/// A backstop for a body that never ends or a stuck service.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(WAIT_MS_MAX + 2 * CALL_MS_MAX);
 
 pub struct ClientPort {
     pub dispatcher: Dispatcher,
-    /// The incarnation of this member.
     pub incarnation: u16,
     pub origin_check: OriginCheck,
     pub request_budget: RequestBudget,
@@ -43,7 +42,8 @@ pub fn with_timeout<T>(
         .map(move |result| result.unwrap_or_else(timed_out))
 }
 
-/// Refuses a caller that has seen a later incarnation than that of this member.
+/// Fences this member off from clients that have seen a later incarnation. After a recovery or restore, a quorum of the
+/// old members may still be running, partitioned from the new ones.
 pub fn check_incarnation_header(own: u16, headers: &HeaderMap) -> ApiResult<()> {
     let Some(value) = headers.get(INCARNATION_HEADER) else {
         return Ok(());

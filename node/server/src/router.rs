@@ -1,4 +1,5 @@
-//! The way of every request through the client port: the same checks for gRPC, for HTTP with JSON and for SQS.
+//! The entry point of the client port. Detects the protocol of a request, and applies the checks and limits that all
+//! protocols share.
 
 use std::sync::Arc;
 
@@ -24,7 +25,7 @@ use crate::net::connection::ConnectionState;
 use crate::port::{self, ClientPort};
 use crate::{sqs, ui};
 
-/// Returns the client port, with gRPC, JSON and SQS side by side. `incarnation` is that of this member.
+/// Returns the service of the client port. `incarnation` is this member's.
 pub fn router(dispatcher: Dispatcher, incarnation: u16, origin_check: OriginCheck) -> axum::Router {
     let port = Arc::new(ClientPort {
         dispatcher,
@@ -36,7 +37,6 @@ pub fn router(dispatcher: Dispatcher, incarnation: u16, origin_check: OriginChec
     axum::Router::new().fallback(move |request: Request| port.clone().serve(request))
 }
 
-/// What a request asks for, in its caller's protocol.
 enum Target {
     Grpc(Option<&'static Operation>),
     Http(ApiResult<RouteMatch>),
@@ -44,7 +44,7 @@ enum Target {
 }
 
 impl ClientPort {
-    /// Answers a request. Every answer names the incarnation of this member.
+    /// Every response, including errors, carries this member's incarnation.
     async fn serve(self: Arc<Self>, request: Request) -> Response {
         let is_head = *request.method() == Method::HEAD;
         let is_http1 = request.version() < Version::HTTP_2;
@@ -64,13 +64,13 @@ impl ClientPort {
         });
         let headers = response.headers_mut();
         headers.insert(INCARNATION_HEADER, self.incarnation.into());
-        // A member that stops ends HTTP/1 connections with their next answer. Closing an idle one could cut off a
-        // request that is on its way. HTTP/2 can announce the end, which the port does when it closes.
+        // During shutdown, close an HTTP/1 connection with its next response: closing it while idle could race with a
+        // new request. HTTP/2 gets a GOAWAY from the listener.
         if is_http1 && self.dispatcher.is_closing() {
             headers.insert(CONNECTION, HeaderValue::from_static("close"));
         }
         match is_head {
-            // An answer to HEAD has no body. hyper sees to that for HTTP/1, but not for HTTP/2.
+            // hyper strips the body of a HEAD response for HTTP/1, but not for HTTP/2.
             true => crate::http::without_body(response),
             false => response,
         }
@@ -142,7 +142,6 @@ async fn buffer(response: Response) -> ApiResult<http::Response<Bytes>> {
     }
 }
 
-/// The protocol of a request, as its headers show it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Protocol {
     Grpc,

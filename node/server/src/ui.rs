@@ -1,4 +1,4 @@
-//! The page for people: files that are compiled into the program and that ask the HTTP API for everything they show.
+//! Serves the web UI: static files, embedded in the binary, that get all their data from the HTTP API.
 
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
@@ -15,18 +15,18 @@ const HTML: &str = "text/html; charset=utf-8";
 const CSS: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
-/// The path, the type and the text of each file.
+/// Path, content type and content.
 const FILES: [(&str, &str, &str); 3] = [
     ("/ui/", HTML, include_str!("page/index.html")),
     ("/ui/style.css", CSS, include_str!("page/style.css")),
     ("/ui/script.js", SCRIPT, include_str!("page/script.js")),
 ];
 
-/// The page runs its own files alone, and talks to nobody but the member that served it. Its icon is in the HTML.
+/// The UI may load only its own files and connect only to the member that served it. Its icon is a data URL.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-/// Answers a request for the page. Returns `None` for everything that belongs to the API.
+/// Returns `None` if the request is not for the UI.
 pub fn serve(request: &Request<Body>) -> Option<ApiResult<Response>> {
     let (method, path) = (request.method(), request.uri().path());
     let is_redirect = path == "/ui" || path == "/" && wants_html(request.headers());
@@ -38,7 +38,7 @@ pub fn serve(request: &Request<Body>) -> Option<ApiResult<Response>> {
         return Some(Err(not_allowed(method, path, &[&Method::GET])));
     }
     Some(Ok(match found {
-        // A relative address is right behind a proxy that adds a prefix, too.
+        // A relative URL also works behind a proxy that adds a path prefix.
         None => (StatusCode::FOUND, [(LOCATION, "ui/"), (VARY, "accept")]).into_response(),
         Some((_, content_type, text)) => {
             let headers = [
@@ -46,7 +46,7 @@ pub fn serve(request: &Request<Body>) -> Option<ApiResult<Response>> {
                 (CONTENT_SECURITY_POLICY, POLICY),
                 (X_CONTENT_TYPE_OPTIONS, "nosniff"),
                 (REFERRER_POLICY, "no-referrer"),
-                // A browser would show the page of the version before.
+                // Otherwise browsers would keep the old UI after an upgrade.
                 (CACHE_CONTROL, "no-cache"),
             ];
             (headers, Body::from(*text)).into_response()

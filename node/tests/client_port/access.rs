@@ -1,4 +1,4 @@
-//! Tests how the port finds out who calls, what it says to whom it refuses, and what ends when rules change.
+//! Tests authentication, its errors, and changes of the access rules.
 
 use std::fs;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ use crate::stream::CallStream;
 
 const PERMISSIONS: [&str; 5] = ["Create", "Work", "Read", "Write", "Manage"];
 
-/// Returns the token of a caller: its name, repeated.
+/// A caller's token is its name, repeated.
 pub fn token(name: &str) -> String {
     name.repeat(32)
 }
@@ -52,7 +52,7 @@ pub fn rule(token: &str, may: &[&str], namespace: &str) -> v1::AccessRule {
     }
 }
 
-/// A port of a store in which each right has a caller of its own.
+/// Has one caller per permission, named after it.
 fn port() -> (Port, watch::Sender<Option<Arc<AccessRow>>>) {
     let each = PERMISSIONS
         .iter()
@@ -64,7 +64,7 @@ fn port() -> (Port, watch::Sender<Option<Arc<AccessRow>>>) {
     (port, sender)
 }
 
-/// Returns callers with a token for each of the names.
+/// Returns an authenticator with a token for each name.
 pub fn authenticator(names: &[impl AsRef<str>]) -> Arc<Authenticator> {
     let dir = tempfile::tempdir().unwrap();
     for name in names {
@@ -107,7 +107,7 @@ async fn grpc_and_the_call_stream_authenticate_alike() {
         request: create.encode_to_vec().into(),
         ..CallRequest::default()
     };
-    // A token stands for all calls behind it, until another one comes.
+    // A token applies to all later calls, until the next one.
     for (number, token, expected) in [
         (1, String::new(), Err("TOKEN_MISSING")),
         (2, token("Work"), Err("NOT_ALLOWED")),
@@ -147,7 +147,6 @@ async fn a_denial_names_caller_permission_and_scope_but_no_token() {
     );
 }
 
-/// A service in which all requests wait for ever.
 struct Hanging(Rules);
 
 impl Door for Hanging {
@@ -192,7 +191,7 @@ async fn a_long_poll_ends_when_its_permission_is_revoked() {
             .body(Body::from(body))
             .unwrap();
         let mut waiting = Box::pin(router.oneshot(request));
-        // Other changes leave the request alone.
+        // Unrelated changes do not end the request.
         for rules in [may(&["n"]), may(&["n", "m"])] {
             sender.send_replace(rules);
             for _ in 0..9 {

@@ -1,4 +1,4 @@
-//! Tests a client that sends requests but does not read the answers.
+//! Tests a client that does not read its responses.
 
 use std::time::Duration;
 
@@ -55,7 +55,7 @@ async fn a_connection_is_throttled_until_it_reads_its_responses() {
     assert_eq!(rejected.status(), StatusCode::TOO_MANY_REQUESTS);
     assert!(rejected.headers().contains_key("retry-after"));
     assert!(unread.len() > fit / 2, "{} answers", unread.len());
-    // Small answers are sent regardless of the limit, so that a client learns that its change was made.
+    // Small responses are exempt from the limit, so that a client learns that its write was applied.
     let complete = client.post(format!("http://{address}/v1/namespaces/n/tasks/a:complete"));
     let complete = complete
         .body(r#"{"lease_token": "5"}"#)

@@ -1,4 +1,4 @@
-//! Tests that errors of the service, and requests that no handler serves, mean the same in both protocols.
+//! Tests that service errors and unroutable requests mean the same over HTTP and gRPC.
 
 use std::convert::Infallible;
 
@@ -192,7 +192,7 @@ async fn endless_requests_use_limited_memory() {
         let request = http::Request::post(TASKS).body(Body::from(body));
         router.clone().oneshot(request.unwrap())
     };
-    // The server refuses new requests only once it has read the bytes of all endless ones.
+    // The budget is exhausted only after the server has read all the endless requests.
     while task().await.unwrap().status() != 429 {
         tokio::task::yield_now().await;
     }
@@ -200,7 +200,7 @@ async fn endless_requests_use_limited_memory() {
     assert_eq!(task().await.unwrap().status(), 201);
 }
 
-/// A client that compresses sends its message again, in an encoding that the answer names.
+/// gRPC clients retry with an encoding that the response lists.
 #[tokio::test]
 async fn a_compressed_request_is_rejected_with_the_accepted_encoding() {
     let port = Port::succeeding();

@@ -1,4 +1,4 @@
-//! The client port in front of a fake service that records requests and gives fixed answers.
+//! The client port in front of a fake service that records requests and returns scripted responses.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -34,7 +34,6 @@ use tower::ServiceExt;
 
 pub type Script = Box<dyn Fn(&Request) -> Result<Response, Error> + Send + Sync>;
 
-/// The incarnation of the answering member.
 pub const INCARNATION: u16 = 2;
 
 pub struct FakeService {
@@ -77,7 +76,6 @@ impl Port {
         }
     }
 
-    /// Returns a port whose service answers every request with success.
     pub fn succeeding() -> Port {
         Port::new(|request| Ok(success(request)))
     }
@@ -177,7 +175,7 @@ pub fn record(key: &str) -> Record {
     }
 }
 
-/// A schedule of every minute.
+/// A schedule that runs every minute.
 pub fn schedule() -> ScheduleRow {
     let definition = v1::Schedule {
         queue: "q".into(),

@@ -1,5 +1,4 @@
-//! Tests the JSON that people and their tools write: it is taken as protobuf's own mapping does, or refused
-//! with the likely cause.
+//! Tests hand-written JSON: it is accepted as in the protobuf mapping, or rejected with the likely cause.
 
 use bytes::Bytes;
 use http::Method;
@@ -9,7 +8,7 @@ use state::command::*;
 
 use crate::fixture::*;
 
-/// Creates a task from a body and returns the task that the service got.
+/// Returns the task that the service received.
 async fn created(port: &Port, body: impl Into<axum::body::Body>) -> NewTask {
     let (status, response) = port.http(Method::POST, TASKS, body).await;
     assert_eq!(status, 201, "{response}");

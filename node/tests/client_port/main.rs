@@ -1,4 +1,4 @@
-//! Tests the client port over both protocols, gRPC and HTTP/JSON.
+//! Tests the client port in process, over gRPC, the call stream, HTTP/JSON and SQS.
 
 mod access;
 mod backpressure;

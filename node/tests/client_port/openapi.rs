@@ -1,5 +1,5 @@
-//! Tests the OpenAPI document: against the schema of OpenAPI 3.1, which is `openapi-3.1.json` (2022-10-07, by
-//! the OpenAPI Initiative under the Apache License 2.0), and against what the port answers.
+//! Validates the OpenAPI document against the OpenAPI 3.1 schema in `openapi-3.1.json` (2022-10-07, by the OpenAPI
+//! Initiative under the Apache License 2.0), and the server's responses against the document.
 
 use boon::{Compiler, Schemas};
 use http::Method;
@@ -8,7 +8,7 @@ use service::request::{Request, Response};
 
 use crate::fixture::*;
 
-/// Checks a value against the schema at `place` in a document.
+/// Validates `value` against the schema at a JSON pointer in `document`.
 fn check(document: &Value, pointer: &str, value: &Value) {
     let (mut schemas, mut compiler) = (Schemas::new(), Compiler::new());
     // This URL is only a name: the document is given here, and nothing is fetched.
@@ -58,7 +58,7 @@ async fn the_server_enforces_exactly_the_documented_limits() {
             (_, _, Some(max)) => [max, max + 1].map(|number| json!(number)),
             _ => continue,
         };
-        // The fake service cannot create every task, but the port must not refuse the field.
+        // The fake service cannot create every task, but the field must pass validation.
         let (_, response) = port.post(TASKS, json!({name: fits})).await;
         assert!(response["field"].is_null(), "{response}");
         let (_, problem) = port.post(TASKS, json!({name: more})).await;
@@ -95,7 +95,7 @@ async fn the_document_names_raw_values_and_conditional_requests() {
     assert!(record["put"]["responses"]["304"].is_null());
 }
 
-/// Returns a body that an operation takes.
+/// Returns a valid body for an operation.
 pub fn body(operation: &str) -> Value {
     match operation {
         "create_batch" => json!({"tasks": [{}]}),

@@ -1,4 +1,4 @@
-//! Tests that requests and answers mean the same over gRPC and over HTTP/JSON.
+//! Tests that requests and responses mean the same over HTTP and gRPC.
 
 use std::time::{Duration, Instant};
 

@@ -1,5 +1,5 @@
-//! Tests that a task reaches the log as it was sent, and that its carried fields come back byte for byte, also those
-//! that this version does not know.
+//! Tests that a task reaches the log as sent, and that its pass-through ("carried") fields come back unchanged, even
+//! unknown ones.
 
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
@@ -25,7 +25,7 @@ use tower::ServiceExt;
 use crate::fixture::INCARNATION;
 use crate::stream::CallStream;
 
-/// A real state, and the last command as a log would have it.
+/// A real state machine, and the encoding of the last command.
 struct Store(Mutex<World>, Mutex<Vec<u8>>);
 
 impl Store {
@@ -73,7 +73,7 @@ impl Door for Store {
     }
 }
 
-/// Calls a store over the stream of calls, or with one request of gRPC for each call.
+/// Uses the call stream, or unary gRPC.
 struct Client {
     store: Arc<Store>,
     router: axum::Router,
@@ -121,7 +121,7 @@ impl Client {
     }
 }
 
-/// The fields of a later version for the task with this id: out of order, and one of a fixed width. Task `b` has none.
+/// Pass-through fields from a newer client: out of order, one of them fixed-width. Task `b` has none.
 fn later(id: &str) -> Vec<u8> {
     let mut fields = Vec::new();
     if id != "b" {
@@ -140,7 +140,7 @@ fn new_task(id: &str) -> Vec<u8> {
     [later(id), task.encode_to_vec()].concat()
 }
 
-/// Appends encoded messages to another one, as its field with this number.
+/// Encodes `outer` with the `inner` messages as field `number`.
 fn holding(outer: impl Message, number: u32, inner: &[Vec<u8>]) -> Vec<u8> {
     let mut encoded = outer.encode_to_vec();
     nested::encode_repeated(number, inner, &mut encoded);
@@ -156,7 +156,6 @@ fn create(task: Vec<u8>) -> Vec<u8> {
     holding(create, 3, &[task])
 }
 
-/// Returns the effect that creates a task.
 fn effect(task: Vec<u8>) -> Vec<u8> {
     let create = v1::CreateTask {
         queue: "q".into(),
@@ -174,7 +173,7 @@ fn write(effect: Vec<u8>) -> Vec<u8> {
     holding(write, 4, &[effect])
 }
 
-/// The first field of a message, still encoded. Each answer has its tasks there.
+/// Field 1 of a message, still encoded. Every response has its tasks there.
 #[derive(Message)]
 struct First {
     #[prost(bytes = "vec", repeated, tag = "1")]
@@ -284,7 +283,7 @@ async fn a_part_of_a_task_that_was_never_checked_does_not_reach_the_log() {
     let delete = v1::Effect {
         effect: Some(v1::effect::Effect::Delete(v1::Delete::default())),
     };
-    // Each field of a `oneof` takes the place of the one before.
+    // Each `oneof` case replaces the previous one.
     let parts = [
         effect(unchecked.encode_to_vec()),
         delete.encode_to_vec(),

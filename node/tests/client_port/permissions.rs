@@ -1,5 +1,4 @@
-//! Tests each operation of the port's table, over HTTP, gRPC and a stream of calls, with callers who have each right in
-//! each place.
+//! Tests every operation, over HTTP, gRPC and the call stream, with every permission in every scope.
 
 use axum::body::Body;
 use bytes::BytesMut;
@@ -23,7 +22,7 @@ use crate::fixture::*;
 use crate::openapi::body;
 use crate::stream::CallStream;
 
-/// The sets of rights that callers have: each right alone, one pair that some operations need, and all.
+/// Each permission alone, the one pair that some operations need, and all of them.
 const PERMISSION_SETS: [&[&str]; 7] = [
     &["Create"],
     &["Work"],
@@ -34,8 +33,7 @@ const PERMISSION_SETS: [&[&str]; 7] = [
     &["Create", "Work", "Read", "Write", "Manage"],
 ];
 
-/// Where callers have their rights: a namespace, and queues or keys in it. Requests are about the namespace `n`, its queue
-/// `q` and its record `a`.
+/// Namespace, queues and keys. Requests use namespace `n`, queue `q` and record `a`.
 const SCOPES: [(&str, &[&str], &[&str]); 6] = [
     ("n", &[], &[]),
     ("n", &["q"], &[]),
@@ -45,21 +43,19 @@ const SCOPES: [(&str, &[&str], &[&str]); 6] = [
     ("m", &[], &[]),
 ];
 
-/// How much of a request a caller is allowed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Granted {
     Nothing,
-    /// The request goes on with its caller's name, because the state has to look at the rest.
+    /// The request is forwarded with its caller, and the state checks the rest.
     Part,
     All,
 }
 
-/// What an operation touches.
 #[derive(Clone, Copy)]
 enum Resource {
     Queue,
     Record,
-    /// A task or schedule, whose queue the port does not know, or a list of them.
+    /// A task, a schedule or a list of them. The server does not know their queue.
     SomeQueue,
     SomeRecord,
     QueuesOfAllNamespaces,
@@ -67,7 +63,7 @@ enum Resource {
 }
 
 impl Resource {
-    /// Returns what a right in each of the places lets its caller do.
+    /// Returns what a permission in each of `SCOPES` grants.
     fn in_scopes(self) -> [Granted; 6] {
         const N: Granted = Granted::Nothing;
         const P: Granted = Granted::Part;
@@ -85,7 +81,7 @@ impl Resource {
 
 type Needs = &'static [(&'static str, Resource)];
 
-/// Returns the rights that an operation needs. A new operation needs an entry here.
+/// Returns the required permissions. A new operation needs an entry here.
 fn needs(operation: &str, path: &str) -> Needs {
     match operation {
         "create" | "create_batch" => &[("Create", Resource::Queue)],
@@ -123,14 +119,13 @@ fn needs(operation: &str, path: &str) -> Needs {
     }
 }
 
-/// A request, as HTTP has it.
 struct HttpCall {
     method: Method,
     path: String,
     body: String,
 }
 
-/// A port with a caller for each set of rights in each place.
+/// A port with one caller per permission set and scope.
 struct Protocols {
     port: Port,
     stream: CallStream,
@@ -168,7 +163,7 @@ impl Protocols {
         }
     }
 
-    /// Asks in each way that an operation has, and returns what the caller was let do, or why not.
+    /// Sends the request over every protocol that has the operation. An error is its reason.
     async fn send(
         &mut self,
         send: &HttpCall,
@@ -258,7 +253,7 @@ impl Protocols {
         self.granted_by(response.map(drop))
     }
 
-    /// Returns what the service has got. A refused request never comes that far.
+    /// A rejected request must not reach the service.
     fn granted_by(&self, response: Result<(), String>) -> Result<Granted, String> {
         let seen = self.port.seen();
         assert_eq!(seen.is_some(), response.is_ok(), "{response:?}");
@@ -270,7 +265,7 @@ impl Protocols {
         )
     }
 
-    /// Asks as each caller.
+    /// Sends the request as every caller.
     async fn check(&mut self, what: &str, send: &HttpCall, needs: Needs) {
         for (may, permissions) in PERMISSION_SETS.iter().enumerate() {
             for (scope, at) in SCOPES.iter().enumerate() {
@@ -316,7 +311,7 @@ async fn every_operation_needs_its_permissions() {
                     Content::Json | Content::Raw(_) => json_of(&operation.name, route.path),
                 },
             };
-            // The stream has no token yet, or that of the last caller.
+            // HTTP only: the stream keeps the last caller's token.
             let anonymous = [
                 protocols.over_http(&send, None).await,
                 Err("TOKEN_MISSING".into()),
@@ -335,7 +330,7 @@ fn json_of(operation: &str, path: &str) -> String {
     }
 }
 
-/// Returns each form of a part that a write can have, with the rights that it needs.
+/// Returns every form of a transaction part, with the permissions that it needs.
 fn forms(of: &str, part: &str) -> Vec<(Value, Needs)> {
     const READ: Needs = &[("Read", Resource::Record), ("Create", Resource::Queue)];
     const READ_TASK: Needs = &[("Read", Resource::SomeQueue), ("Create", Resource::Queue)];
@@ -378,7 +373,7 @@ async fn every_part_of_a_transaction_needs_its_permission() {
         for part in protocol::message(of).fields {
             assert!(matches!(part.kind, Kind::Message(_)));
             for (value, needs) in forms(of, part.name) {
-                // A write has to have an effect.
+                // A transaction needs an effect.
                 let mut write =
                     json!({"effects": [{"create": {"queue": "q", "task": {"id": "x"}}}]});
                 write[list] = json!([{part.name: value}]);

@@ -1,4 +1,4 @@
-//! Tests the calls about schedules over both protocols.
+//! Tests the schedule operations over HTTP and gRPC.
 
 use http::Method;
 use limits::SCHEDULE_PAYLOAD_BYTES_MAX;

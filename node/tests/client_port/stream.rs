@@ -1,4 +1,4 @@
-//! Tests calls that share one stream.
+//! Tests the call stream.
 
 use std::convert::Infallible;
 use std::future::poll_fn;
@@ -47,7 +47,7 @@ impl CallStream {
         }
     }
 
-    /// Returns the answer to a call, or the reason why it was refused.
+    /// Returns the next call number, with its response or error reason.
     pub async fn response(&mut self) -> (u64, Result<Vec<u8>, String>) {
         let response = self
             .responses
@@ -226,7 +226,7 @@ async fn a_client_that_does_not_read_gets_backpressure() {
     }
     assert!(before <= 3 * CALLS_MAX, "{before} calls were begun");
     for _ in 0..CALLS {
-        // A call beyond those that one connection may have is refused.
+        // Calls over the connection's limit are rejected.
         if let (_, Err(rejected)) = caller.response().await {
             assert_eq!(rejected, "QUOTA");
         }
@@ -234,7 +234,7 @@ async fn a_client_that_does_not_read_gets_backpressure() {
     sending.await.unwrap();
 }
 
-/// A service that yields to other work a hundred times before it answers.
+/// A service that yields a hundred times before it responds.
 struct Yielding;
 
 impl Door for Yielding {

@@ -1,5 +1,4 @@
-//! Tests how the page for people is served beside the API. What it shows is tested in a browser, by `cargo verify
-//! page`.
+//! Tests how the web UI is served, and the origin check. `cargo verify ui` tests the UI itself in a browser.
 
 use axum::body::Body;
 use http::{HeaderMap, Method, Request};
@@ -54,7 +53,7 @@ async fn the_ui_may_load_only_its_own_files() {
     );
 }
 
-/// A browser adds its user's certificate to whatever any site makes it send.
+/// A browser sends its client certificate whichever site triggers the request.
 #[tokio::test]
 async fn cross_site_writes_are_rejected() {
     let port = Port::succeeding();
@@ -73,7 +72,7 @@ async fn cross_site_writes_are_rejected() {
     }
 }
 
-/// Over plain HTTP, browsers name the site of a request to `localhost` alone.
+/// Over plain HTTP, browsers send `Sec-Fetch-Site` only to `localhost`.
 #[tokio::test]
 async fn over_plain_http_other_sites_can_neither_read_nor_write() {
     let port = Port::succeeding();
@@ -106,7 +105,7 @@ async fn over_plain_http_other_sites_can_neither_read_nor_write() {
         ),
         (post, "192.168.1.5:7400", &from("null"), 403),
         (post, "box:7400", &from("http://box:7400"), 201),
-        // A website has pointed its name to the store.
+        // DNS rebinding.
         (
             post,
             "evil.example:7400",
@@ -115,7 +114,7 @@ async fn over_plain_http_other_sites_can_neither_read_nor_write() {
         ),
         (get, "evil.example:7400", &[languages], 403),
         (get, "tasks.example.com:7400", &[languages], 200),
-        // Programs reach the store by any name.
+        // Other clients may use any hostname.
         (post, "store.example:7400", &[], 201),
         (get, "store.example:7400", &[], 200),
         (

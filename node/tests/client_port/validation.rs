@@ -1,4 +1,4 @@
-//! Tests that malformed requests are refused with the field or limit at fault and never reach the service.
+//! Tests that invalid requests are rejected with the offending field or limit, and never reach the service.
 
 use axum::body::Body;
 use bytes::{Bytes, BytesMut};

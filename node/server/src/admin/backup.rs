@@ -1,5 +1,4 @@
-//! The admin port's calls about backups. Converts requests to the types of `backup`, and its errors to gRPC
-//! statuses.
+//! The admin API's backup and log shipping calls.
 
 use std::sync::Arc;
 
@@ -26,7 +25,7 @@ use member::running::Running;
 use member::shipping;
 use service::clock::now_ms;
 
-/// Starts a backup. Everything that can be refused is refused before the stream begins.
+/// Starts a backup. Invalid requests are rejected before the stream begins.
 pub fn backup(
     member: &Member,
     running: Arc<Running>,
@@ -48,7 +47,7 @@ pub fn backup(
     Ok(Box::pin(progress.map_err(status)))
 }
 
-/// Starts or stops shipping the log. The stream ends at once if there is nothing to ship any more.
+/// Starts log shipping, or stops it and returns an empty stream.
 pub fn ship_log(
     member: &Member,
     running: Arc<Running>,
@@ -64,7 +63,7 @@ pub fn ship_log(
     let Some(shipped) = member.shipping.order(running, &member.backups, order) else {
         return Ok(Box::pin(futures::stream::empty()));
     };
-    // The stream ends with the job, which is stopped or replaced by another one.
+    // The stream ends when the job is stopped or replaced.
     let stream = futures::stream::unfold((shipped, true), |(mut shipped, is_first)| async move {
         if !is_first {
             shipped.changed().await.ok()?;
@@ -92,7 +91,7 @@ pub async fn check(
         Err(Unfit::Lacks { missing, reason }) => Ok(v1::CheckDestinationResponse {
             missing: missing.to_string(),
             reason,
-            // A member that may no longer delete, for example, can still read.
+            // A member that lacks one permission, such as delete, may still be able to read.
             incarnation_max: highest.await.unwrap_or(0).into(),
         }),
         Err(Unfit::Failed(error)) => Err(status(error)),
@@ -116,7 +115,7 @@ pub async fn prune(
         in_use: in_use.collect::<Result<_, _>>().map_err(status)?,
     };
     let archive = connect(member, &target(member, request.destination)?).await?;
-    // The earlier of both clocks counts. So one clock that runs ahead does not make backups look too old.
+    // Use the earlier of the two clocks, so that a fast clock cannot expire backups early.
     let caller_now_ms = Some(request.now_ms).filter(|now_ms| *now_ms > 0);
     let now_ms = caller_now_ms.map_or_else(now_ms, |caller_now_ms| caller_now_ms.min(now_ms()));
     let pruned = delete::prune(&archive, &keep, now_ms).await;

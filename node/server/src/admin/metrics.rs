@@ -1,5 +1,4 @@
-//! Counts the operator's requests to a member by method, so that people see what a member was told to do, and
-//! when it was left alone.
+//! Counts admin requests by method, to show what the operator asked of a member and when.
 
 use std::sync::Arc;
 
@@ -11,7 +10,7 @@ use tonic::{Code, Status};
 
 use service::metrics::Metrics;
 
-/// Counts all requests, including those whose caller does not wait for the answer.
+/// Also counts requests that the client cancels.
 pub fn counted(admin: Router, metrics: Arc<Metrics>) -> Router {
     admin.layer(from_fn_with_state(metrics, count))
 }
@@ -29,8 +28,7 @@ async fn count(State(metrics): State<Arc<Metrics>>, request: Request, next: Next
     response
 }
 
-/// Counts its request when it is dropped. Requests for unknown methods are not counted, because labels are
-/// bounded.
+/// Unknown methods are not counted, to limit label cardinality.
 struct CountOnDrop {
     method: String,
     is_unknown: bool,

@@ -1,7 +1,6 @@
-//! The admin service: gRPC over mutual TLS, for the operator's certificate only.
+//! The admin API: gRPC over mutual TLS, for the operator only.
 //!
-//! `WatchStatus` pushes the member's own view of itself: whenever something in it flips, and every five
-//! seconds as a sign of life.
+//! `WatchStatus` streams the member's status on every significant change, and as a heartbeat.
 
 mod backup;
 pub mod metrics;
@@ -23,17 +22,13 @@ use member::{Member, log_id};
 use raft::membership::{Change, ChangeError};
 use storage::types::MemberName;
 
-/// Shortest time between two status messages.
 const STATUS_INTERVAL_MIN: Duration = Duration::from_millis(100);
-/// Longest time between two status messages.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
-/// How long a hand-over of leadership may take before the caller is told that no member took over.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub type ResponseStream<T> = BoxStream<'static, Result<T, Status>>;
 type RpcResult<T> = Result<Response<T>, Status>;
 
-/// The admin service of one member.
 pub struct AdminService {
     pub member: Arc<Member>,
 }
@@ -276,7 +271,7 @@ impl AdminService {
     }
 }
 
-/// Returns the next status to send: waits until it differs from `last`, or until a sign of life is due.
+/// Waits until the status differs significantly from `last`, or a heartbeat is due.
 async fn next_status(changes: &mut Changes, last: Option<&v1::MemberStatus>) -> v1::MemberStatus {
     let heartbeat = Instant::now() + HEARTBEAT_INTERVAL;
     loop {
@@ -293,9 +288,8 @@ async fn next_status(changes: &mut Changes, last: Option<&v1::MemberStatus>) -> 
     }
 }
 
-/// Returns a status without the parts whose change is not worth a message, such as log positions, which move
-/// all the time. The end of the log stays in while no leader is known: only an election moves it then, and it
-/// tells how much a recovery would save.
+/// Clears the fields that change constantly, such as log positions. The end of the log stays while there is no leader:
+/// only an election moves it then, and it shows how much a recovery would keep.
 fn significant(status: &v1::MemberStatus) -> v1::MemberStatus {
     let mut status = status.clone();
     if let Some(raft) = &mut status.raft {

@@ -1,5 +1,5 @@
-//! TLS of the admin port: TLS 1.3, and a client certificate that our CA signed for the operator's name. The
-//! handshake refuses certificates of members and of clients.
+//! TLS for the admin port: TLS 1.3, with a client certificate that the cluster CA issued to the operator. Member and
+//! client certificates fail the handshake.
 
 use std::sync::Arc;
 
@@ -15,7 +15,6 @@ use rustls::{
 use crate::net::tls::TlsError;
 use raft::transport::tls::{TlsMaterial, operator_name, verify_name};
 
-/// Returns the TLS configuration for the certificates in use.
 pub fn server_config(tls: &TlsMaterial, cluster_id: &str) -> Result<Arc<ServerConfig>, TlsError> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let by_ca = WebPkiClientVerifier::builder_with_provider(tls.roots().clone(), provider.clone())

@@ -1,4 +1,7 @@
-//! The public keys of an issuer, in a JSON Web Key Set.
+//! Parses an issuer's JSON Web Key Set, and verifies signatures with ring.
+//!
+//! `jsonwebtoken` has no ring backend, so it would add a second crypto library. `biscuit` uses ring, but turns on
+//! serde_json's `preserve_order` for the whole workspace.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -7,7 +10,7 @@ use ring::signature::{
 };
 use serde::{Deserialize, Deserializer, de};
 
-/// The algorithms with which tokens may be signed. Algorithms without a key, or with a shared one, are refused.
+/// The accepted algorithms. `none` and the HMAC ones fail to deserialize.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum Algorithm {
@@ -51,7 +54,7 @@ impl<'de> Deserialize<'de> for Base64Url {
     }
 }
 
-/// Returns the keys of a set. Those of kinds that are not known here are left out.
+/// Skips keys of unsupported types.
 pub fn read(set: &str) -> Vec<Key> {
     let set = serde_json::from_str::<KeySet>(set);
     let keys = set.map(|set| set.keys).unwrap_or_default();
@@ -60,7 +63,6 @@ pub fn read(set: &str) -> Vec<Key> {
 }
 
 impl Key {
-    /// Whether this key has this id and fits this algorithm.
     pub fn matches(&self, algorithm: Algorithm, id: &str) -> bool {
         let fits_algorithm = match &self.params {
             KeyParams::Rsa { .. } => algorithm == Algorithm::Rs256,

@@ -1,7 +1,7 @@
-//! Finds out who calls: by a token of the Secret, by a signature with one, by the token of a ServiceAccount, or by a
-//! client's certificate. Nobody else is asked, and no token leaves this module.
+//! Authentication. A client presents a static token from the Secret, an AWS signature made with one, a ServiceAccount
+//! token or a client certificate. All are verified locally, and no token leaves this module.
 //!
-//! A store without rules looks at none of this.
+//! A store without access rules ignores credentials. Authorization is in `handlers::dispatch`.
 
 mod jwks;
 pub mod origin_check;
@@ -27,15 +27,14 @@ use service::clock::now_ms;
 use state::access::Caller;
 use state::access::row::AccessRow;
 
-/// The proofs of identity that come with a request.
 #[derive(Clone, Default)]
 pub struct Credentials {
     pub token: Option<Token>,
-    /// The common name in the certificate of the connection.
+    /// The common name of the client certificate.
     pub certificate: Option<String>,
 }
 
-/// A token with its hash, by which members know it again.
+/// A bearer token. Members compare and cache it by its hash.
 #[derive(Clone)]
 pub struct Token {
     text: Arc<str>,
@@ -51,7 +50,7 @@ impl Token {
         }
     }
 
-    /// Returns the token in a header. Schemes other than `Bearer` are ignored.
+    /// Reads the `Authorization` header. Other schemes than `Bearer` are ignored.
     pub fn bearer(headers: &HeaderMap) -> Option<Token> {
         let (scheme, token) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
         scheme
@@ -60,23 +59,22 @@ impl Token {
     }
 }
 
-/// A caller, and the Unix time in milliseconds at which its token ends.
 #[derive(Clone)]
 struct CachedToken {
     caller: Caller,
     expires_ms: u64,
 }
 
-/// The tokens of ServiceAccounts that were verified, by their hashes.
+/// Verified ServiceAccount tokens, by hash.
 #[derive(Default)]
 struct TokenCache {
-    /// The rules against which the tokens were verified. Other rules may have other keys.
+    /// The access configuration that verified them. A new one may have other keys.
     rules: Option<Arc<AccessRow>>,
     tokens: HashMap<[u8; 32], CachedToken>,
 }
 
 impl TokenCache {
-    /// Returns the tokens that were verified against these rules.
+    /// Empties the cache first if the rules have changed.
     fn for_rules(&mut self, rules: &Arc<AccessRow>) -> &mut HashMap<[u8; 32], CachedToken> {
         if !self
             .rules
@@ -91,12 +89,12 @@ impl TokenCache {
 }
 
 pub struct Authenticator {
-    /// The folder with a file for each token of the Secret.
+    /// The mounted Secret, with one file per token.
     tokens_dir: Option<PathBuf>,
-    /// The tokens of the folder with their names.
+    /// Those tokens and their names.
     static_tokens: RwLock<Vec<(Token, String)>>,
     cache: Mutex<TokenCache>,
-    /// The id of the last key that no issuer has shown.
+    /// Reports the last unknown key id, so that the operator refreshes the JWKS.
     unknown_key: watch::Sender<String>,
 }
 
@@ -118,7 +116,7 @@ impl Authenticator {
         authenticator
     }
 
-    /// Reads the tokens of the Secret again. Without the Secret there are none.
+    /// Reloads the static tokens. A missing directory means there are none.
     pub fn reload(&self) {
         let Some(dir) = &self.tokens_dir else {
             return;
@@ -126,7 +124,7 @@ impl Authenticator {
         let files = fs::read_dir(dir).into_iter().flatten().flatten();
         let tokens = files.filter_map(|file| {
             let name = file.file_name().into_string().ok()?;
-            // The kubelet keeps the files of a Secret in folders whose names begin with two dots.
+            // Entries that start with ".." are the kubelet's own.
             let text = fs::read_to_string(file.path()).ok();
             let text = text.filter(|_| !name.starts_with("..")).unwrap_or_default();
             match text.trim().chars().count() {
@@ -148,7 +146,7 @@ impl Authenticator {
             .unwrap_or_else(PoisonError::into_inner) = tokens;
     }
 
-    /// Returns who calls a store with these rules.
+    /// A token takes precedence over a certificate.
     pub fn identify(&self, rules: &Arc<AccessRow>, credentials: &Credentials) -> ApiResult<Caller> {
         match (&credentials.token, &credentials.certificate) {
             (Some(token), _) => self.identify_token(rules, token),
@@ -160,7 +158,7 @@ impl Authenticator {
         }
     }
 
-    /// Returns the token with which a request is signed, as Amazon's services want it.
+    /// Returns the static token with which the request was signed.
     pub fn verify_signature(
         &self,
         signature: &sigv4::Signature,
@@ -183,7 +181,7 @@ impl Authenticator {
 
     fn identify_token(&self, rules: &Arc<AccessRow>, token: &Token) -> ApiResult<Caller> {
         let static_tokens = self.static_tokens();
-        // Hashes of BLAKE3 are compared in constant time.
+        // `blake3::Hash` compares in constant time.
         if let Some((_, name)) = static_tokens
             .iter()
             .find(|(known, _)| known.hash == token.hash)

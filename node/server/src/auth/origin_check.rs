@@ -1,9 +1,9 @@
-//! Keeps websites from using the store through the browser of somebody who can reach it. The requests of such a browser
-//! come from a trusted address, or with its user's certificate.
+//! Blocks cross-site request forgery and DNS rebinding. A browser may be inside the trusted network or hold a client
+//! certificate, and any website can make it send requests.
 //!
-//! Over HTTPS, and to `localhost`, browsers say in `Sec-Fetch-Site` for which site a request is made. Over plain HTTP
-//! to other hosts, `Origin` and `Host` have to tell. A website can point its own name to the address of the store, and
-//! its scripts may then read the answers, too. So a browser has to use a name that no website has.
+//! Over HTTPS and to `localhost`, browsers send `Sec-Fetch-Site`. Over plain HTTP to other hosts, only `Origin` and
+//! `Host` are available. A website can point its own DNS name at the store and then read responses too, so browsers
+//! must use a hostname that is private or explicitly allowed.
 
 use std::net::IpAddr;
 
@@ -14,7 +14,7 @@ use http::uri::Authority;
 
 use crate::error::{ApiResult, Problem, Reason};
 
-/// Top-level names that the public internet does not have.
+/// Top-level domains that no public website can have.
 const PRIVATE_TLDS: [&str; 9] = [
     "arpa",
     "corp",
@@ -27,19 +27,18 @@ const PRIVATE_TLDS: [&str; 9] = [
     "test",
 ];
 
-/// How browsers reach the client port.
+/// The scheme of the client port decides which checks apply.
 #[derive(Debug, Clone)]
 pub enum OriginCheck {
     Https,
     Http {
-        /// Public names that are the store's own.
+        /// Public hostnames that are allowed.
         hosts: Vec<String>,
     },
 }
 
 impl OriginCheck {
-    /// Refuses a request that a browser may have sent for another site than the store's page. Programs are not
-    /// concerned.
+    /// Rejects a request that a browser may have sent for another site. Other clients always pass.
     pub fn check(&self, request: &Request) -> ApiResult<()> {
         let headers = request.headers();
         let is_write = !request.method().is_safe();
@@ -55,8 +54,8 @@ impl OriginCheck {
             return Ok(());
         };
         let origin = headers.get(ORIGIN);
-        // Every browser sends the languages of its user, and no script can keep it from that. Node's `fetch` sends them
-        // too, but adds `Sec-Fetch-Mode`, which browsers send only together with `Sec-Fetch-Site`.
+        // Browsers always send `Accept-Language`, and scripts cannot remove it. Node's `fetch` sends it too, but with
+        // `Sec-Fetch-Mode`, which browsers send only together with `Sec-Fetch-Site`.
         let is_browser = origin.is_some() || headers.contains_key(ACCEPT_LANGUAGE);
         if !is_browser || headers.contains_key("sec-fetch-mode") {
             return Ok(());

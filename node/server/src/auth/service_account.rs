@@ -1,5 +1,5 @@
-//! The token of a ServiceAccount, which Kubernetes signs and mounts for one audience: a JWT. It is checked against the
-//! issuer's public keys alone, so it stays valid until its end, also when its pod or account is gone.
+//! Verifies projected ServiceAccount tokens (JWTs). Only the issuer's public keys are used, so a token stays valid
+//! until it expires, even if its pod or ServiceAccount is deleted.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -12,7 +12,7 @@ use limits::{TOKEN_CLOCKS_MS_MAX, TOKEN_LIFE_MS_MAX};
 use state::access::Caller;
 use state::access::row::AccessRow;
 
-/// Why a token is refused. The message repeats nothing from the token.
+/// The messages never quote the token.
 #[derive(Debug, PartialEq, Eq)]
 pub enum TokenError {
     Malformed,
@@ -61,7 +61,7 @@ struct Header {
     kid: String,
 }
 
-/// The claims of a token. Times are Unix seconds.
+/// Times are Unix seconds.
 #[derive(Deserialize)]
 struct Claims {
     iss: String,
@@ -80,8 +80,8 @@ enum Audience {
     Several(Vec<String>),
 }
 
-/// Returns the token's caller, and the Unix time in milliseconds at which the token or its key ends, whichever is
-/// first.
+/// Returns the caller, and the Unix time in milliseconds at which the token or its signing key expires, whichever is
+/// earlier.
 pub fn verify(token: &str, rules: &AccessRow, now_ms: u64) -> Result<(Caller, u64), TokenError> {
     let (signed, signature) = token.rsplit_once('.').ok_or(TokenError::Malformed)?;
     let (header, claims) = signed.split_once('.').ok_or(TokenError::Malformed)?;

@@ -1,4 +1,4 @@
-//! Signs tokens of ServiceAccounts as an API server does, for measurements and tests without one.
+//! Issues ServiceAccount tokens like an API server, for tests and benchmarks.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -8,12 +8,11 @@ use serde_json::{Value, json};
 
 pub struct Signer {
     pair: EcdsaKeyPair,
-    /// The id of the key.
     id: String,
 }
 
 impl Signer {
-    /// Makes a new key.
+    /// Generates a key with this key id.
     pub fn new(id: &str) -> Signer {
         let (algorithm, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
         let new = EcdsaKeyPair::generate_pkcs8(algorithm, &random);
@@ -25,7 +24,7 @@ impl Signer {
         }
     }
 
-    /// Returns the public key, in a JSON Web Key Set.
+    /// Returns the public key as a JSON Web Key Set.
     pub fn keys(&self) -> String {
         let point = self.pair.public_key().as_ref();
         let (x, y) = point[1..].split_at(32);

@@ -1,5 +1,4 @@
-//! Signatures of requests as Amazon's services want them, in version 4. The access key is the name of a token in the
-//! Secret, and the secret key is the token.
+//! AWS Signature Version 4. The access key is the name of a static token, and the secret key is the token.
 
 use http::header::{AUTHORIZATION, HOST};
 use http::request::Parts;
@@ -12,11 +11,9 @@ use crate::error::{ApiResult, Problem, Reason};
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 const DATE: &str = "x-amz-date";
-/// How far the time of a signature may be from now, in milliseconds.
 const CLOCK_SKEW_MS_MAX: u64 = 15 * 60 * 1_000;
 
-/// The signature of a request, from its header `AWS4-HMAC-SHA256 Credential=NAME/SCOPE, SignedHeaders=a;b,
-/// Signature=…`.
+/// Parsed from `AWS4-HMAC-SHA256 Credential=NAME/SCOPE, SignedHeaders=a;b, Signature=…`.
 pub struct Signature<'a> {
     /// The access key.
     pub name: &'a str,
@@ -39,7 +36,8 @@ impl<'a> Signature<'a> {
         })
     }
 
-    /// Checks that whoever has this secret has signed this request a moment ago.
+    /// Checks that the request was recently signed with `secret`. An unknown access key (`None`) takes the same time to
+    /// reject as a wrong signature.
     pub fn check(
         &self,
         secret: Option<&str>,
@@ -74,7 +72,6 @@ impl<'a> Signature<'a> {
         }
     }
 
-    /// Returns the canonical form of a request, which the signature covers.
     fn canonical_request(&self, head: &Parts, body: &[u8]) -> String {
         let mut text = format!(
             "{}\n{}\n{}\n",
@@ -118,7 +115,7 @@ fn parse_header(headers: &HeaderMap) -> Option<Signature<'_>> {
     })
 }
 
-/// Returns the value of a header. In HTTP/2, the host is a part of the address.
+/// In HTTP/2, the host comes from the URI authority.
 fn header_value(headers: &HeaderMap, uri: &Uri, name: &str) -> String {
     let values = headers.get_all(name).iter();
     let values: Vec<_> = values
@@ -130,7 +127,7 @@ fn header_value(headers: &HeaderMap, uri: &Uri, name: &str) -> String {
     }
 }
 
-/// Returns the error for a wrong signature, which does not tell whether the access key exists.
+/// Does not reveal whether the access key exists.
 pub fn rejected() -> Problem {
     let detail =
         "invalid signature: use a token's name as the access key and the token as the secret key";

@@ -1,4 +1,4 @@
-//! Tests which tokens are taken, with keys of their own.
+//! Tests authentication with locally generated keys.
 
 use std::os::unix::fs::symlink;
 
@@ -25,7 +25,7 @@ fn claims(now_ms: u64) -> Value {
 }
 
 fn rules(signer: &Signer) -> AccessRow {
-    // Keys of other kinds are of no use here, and do no harm.
+    // Unsupported key types are ignored.
     let other = json!({"kty": "OKP", "crv": "Ed25519", "x": "AA", "kid": "k1"});
     AccessRow {
         audiences: vec![AUDIENCE.into()],
@@ -183,13 +183,13 @@ fn a_token_may_be_signed_with_rsa() {
         ..AccessRow::default()
     };
     let rejected = |token: &str| verify(token, &row, 0).unwrap_err();
-    // The signature is checked before the audience, so this refusal shows that the signature is right.
+    // The signature is checked before the audience, so this error proves that it verified.
     assert_eq!(rejected(TOKEN), TokenError::WrongAudience);
     let other = TOKEN.replace(".cC4h", ".dC4h");
     assert_eq!(rejected(&other), TokenError::BadSignature);
 }
 
-/// The kubelet writes each version of a Secret into a folder of its own, and then turns a link to it.
+/// The kubelet writes each version of a Secret to a new directory, then swaps a symlink.
 #[test]
 fn tokens_follow_a_mounted_secret() {
     let mounted = tempfile::tempdir().unwrap();
@@ -239,7 +239,7 @@ fn a_full_token_cache_still_accepts_new_tokens() {
     let signer = Signer::new("k1");
     let row = Arc::new(rules(&signer));
     let token = Token::new(&signer.sign(&claims(now_ms())));
-    // Tokens that have ended make room.
+    // Expired tokens are evicted.
     for (expires_ms, remembered) in [(u64::MAX, TOKENS_KNOWN_MAX), (0, 1)] {
         let authenticator = Authenticator::new(None, watch::Sender::default());
         let caller = Caller::Token("other".into());

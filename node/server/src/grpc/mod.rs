@@ -1,4 +1,4 @@
-//! The operations over gRPC. Path and metadata are checked here, and the message goes to the table of operations.
+//! Unary gRPC calls: checks the metadata, and passes the message to the dispatcher.
 
 mod status;
 pub mod stream;
@@ -22,8 +22,7 @@ pub const MEDIA_TYPE: HeaderValue = HeaderValue::from_static("application/grpc")
 
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
-/// Refuses an idempotency key where nothing uses it, because it must not be silently ignored. The name is the
-/// same in gRPC metadata and in HTTP headers.
+/// An idempotency key must not be silently ignored. It has the same name in gRPC metadata and HTTP headers.
 pub fn reject_idempotency_key(headers: &HeaderMap) -> ApiResult<()> {
     if !headers.contains_key(IDEMPOTENCY_KEY) {
         return Ok(());
@@ -33,7 +32,7 @@ pub fn reject_idempotency_key(headers: &HeaderMap) -> ApiResult<()> {
     Err(Problem::new(Reason::FeatureNotActive, detail))
 }
 
-/// Returns how long the caller waits, from `grpc-timeout`: up to eight digits and a unit.
+/// Parses `grpc-timeout`: up to eight digits and a unit.
 fn client_timeout(headers: &HeaderMap) -> ApiResult<Option<Duration>> {
     let Some(value) = headers.get("grpc-timeout") else {
         return Ok(None);
@@ -69,7 +68,6 @@ fn client_timeout(headers: &HeaderMap) -> ApiResult<Option<Duration>> {
     }
 }
 
-/// Answers a request with one message.
 pub async fn serve(
     dispatcher: &Dispatcher,
     operation: Option<&'static Operation>,
@@ -106,7 +104,7 @@ pub fn reject_compression(headers: &HeaderMap) -> ApiResult<()> {
     }
 }
 
-/// Takes the message out of a whole body.
+/// Strips the length prefix.
 fn message(body: Bytes) -> ApiResult<Bytes> {
     let mut frames = Frames::new(REQUEST_BYTES_MAX);
     frames.push(body);
@@ -123,10 +121,9 @@ fn message(body: Bytes) -> ApiResult<Bytes> {
     }
 }
 
-/// Returns the trailers that end an answer.
 pub fn trailers(status: &Status) -> HeaderMap {
     let mut trailers = HeaderMap::new();
-    // `add_header` writes the code first, and can fail only if the status has a text that is no valid header.
+    // `add_header` writes the code first, and fails only on a message that is not a valid header value.
     let _ = status.add_header(&mut trailers);
     trailers
 }

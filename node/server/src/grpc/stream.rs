@@ -1,7 +1,7 @@
-//! Serves `Dispatcher`: many calls over one stream.
+//! The `Calls` service, which multiplexes many calls over one bidirectional gRPC stream.
 //!
 //! ```text
-//! requests ─▶ Talk ─▶ calls, side by side ─▶ Answers, the body of the response
+//! request body ─▶ Session ─▶ concurrent calls ─▶ ResponseStream ─▶ response body
 //! ```
 
 use std::collections::HashMap;
@@ -38,18 +38,17 @@ use crate::net::connection::{ConnectionState, Slot};
 use crate::port::{self, ClientPort};
 use limits::{STREAM_CALLS_MAX, STREAM_REFUSALS_MAX, STREAM_REQUEST_BYTES_MAX, STREAMS_MAX};
 
-/// Bytes of one message: a request, with what says how to serve it.
+/// A request plus its `CallRequest` envelope.
 const MESSAGE_BYTES_MAX: usize = STREAM_REQUEST_BYTES_MAX + (1 << 10);
-/// Retry advice for a call too many, in milliseconds.
 const RETRY_MS: u64 = 50;
 
-/// Agrees to a stream, and begins to serve it.
+/// Accepts a stream and starts its session.
 pub fn connect(port: &Arc<ClientPort>, request: Request) -> ApiResult<Response> {
     grpc::reject_idempotency_key(request.headers())?;
     grpc::reject_compression(request.headers())?;
     let connection = ConnectionState::of(&request);
     let Some(stream) = connection.begin_stream() else {
-        // With this code, callers make their calls one by one.
+        // On this code, clients fall back to unary calls.
         let detail = format!("limit exceeded: {STREAMS_MAX} call streams per connection");
         return Err(Problem::new(Reason::FeatureNotActive, detail));
     };
@@ -74,21 +73,18 @@ pub fn connect(port: &Arc<ClientPort>, request: Request) -> ApiResult<Response> 
     Ok(response)
 }
 
-/// What goes out on the stream.
 enum Outgoing {
-    /// An answer, with what it takes of the connection until it leaves. Refusals take no call's share.
+    /// Holds its share of the connection's limits until it is sent. Errors hold no call slot.
     Response {
         response: CallAnswer,
         permit: ResponsePermit,
         _slot: Option<Slot>,
     },
-    /// The end of the stream.
     End(HeaderMap),
 }
 
 type OutboxSlot = mpsc::OwnedPermit<Outgoing>;
 
-/// The service of one stream.
 struct Session {
     port: Arc<ClientPort>,
     connection: Arc<ConnectionState>,
@@ -97,15 +93,15 @@ struct Session {
 }
 
 impl Session {
-    /// Serves calls until the caller makes no more, or the member stops. Then the running ones are still answered.
-    /// A member that stops refuses further calls at once, because a running one may wait for long.
+    /// Serves calls until the client half-closes or the member stops, then finishes those in flight. During shutdown
+    /// new calls are rejected immediately, because one in flight may be a long poll.
     async fn run(self, mut requests: Body) {
         let mut frames = Frames::new(MESSAGE_BYTES_MAX);
         let mut running = FuturesUnordered::new();
         let mut by_number: HashMap<u64, AbortHandle> = HashMap::new();
-        // A token says whose calls follow. A later one stands for those behind it.
+        // A token applies to all later calls, until the next one.
         let mut token: Option<Token> = None;
-        // Room for a request of which only a part has arrived.
+        // Memory reserved for a partly received request.
         let mut partial: Option<RequestPermit> = None;
         let mut end: Option<Status> = None;
         let (mut is_full, mut is_stopping) = (false, false);
@@ -113,7 +109,7 @@ impl Session {
         let mut client_gone = pin!(self.responses.closed());
         loop {
             while end.is_none() && !frames.is_empty() {
-                // A call is read only once there is a place for its answer.
+                // Backpressure: read a call only when its response can be queued.
                 let Ok(outbox) = self.responses.clone().try_reserve_owned() else {
                     is_full = true;
                     break;
@@ -135,7 +131,7 @@ impl Session {
                         continue;
                     };
                     cancelled.abort();
-                    // The next call may need the share of this one, which ends when it is polled.
+                    // The cancelled call frees its slot only when polled, and the next call may need it.
                     break;
                 }
                 if by_number.contains_key(&call.number) {
@@ -189,18 +185,18 @@ impl Session {
                 }
                 chunk = requests.frame(), if !is_full && !frames.has_rest() && end.is_none() => match chunk {
                     Some(Ok(chunk)) => chunk.into_data().into_iter().for_each(|chunk| frames.push(chunk)),
-                    // The connection is lost, or the caller has dropped the stream.
+                    // The connection was lost, or the client reset the stream.
                     Some(Err(_)) => return,
                     None => end = Some(Status::ok("")),
                 },
             }
         }
         let end = grpc::trailers(&end.unwrap_or_else(|| Status::ok("")));
-        // If nobody reads the end, nobody needs it.
+        // Fails only if the client is gone.
         let _ = self.responses.send(Outgoing::End(end)).await;
     }
 
-    /// Makes a call, puts the answer into its place, and returns the call's number.
+    /// Executes a call, queues its response and returns its number.
     async fn respond(
         &self,
         call: CallRequest,
@@ -264,7 +260,7 @@ impl Session {
             error,
             ..CallAnswer::default()
         };
-        // There is always room for a few bytes.
+        // Small responses always get a permit.
         if let Ok(permit) = permit {
             outbox.send(Outgoing::Response {
                 response,
@@ -275,7 +271,7 @@ impl Session {
     }
 }
 
-/// The body of the response. Answers that are ready together leave together.
+/// The response body. Responses that are ready at the same time are sent together.
 struct ResponseStream {
     ready: mpsc::Receiver<Outgoing>,
     response: Option<ResponseBody>,
@@ -294,7 +290,7 @@ impl http_body::Body for ResponseStream {
             if let Some(chunk) = self.response.as_mut().and_then(ResponseBody::chunk) {
                 return Poll::Ready(Some(Ok(Frame::data(chunk))));
             }
-            // An answer that has left must not count as unread while the stream rests.
+            // Release the permit, so that an idle stream has no unread bytes.
             self.response = None;
             if let Some(trailers) = self.trailers.take() {
                 return Poll::Ready(Some(Ok(Frame::trailers(trailers))));
@@ -378,7 +374,7 @@ mod tests {
         assert!(futures::poll!(body.frame()).is_pending());
         assert_eq!(connection.unread_bytes.load(Ordering::Relaxed), 0);
     }
-    /// Begins each call, and ends it once it is told to.
+    /// Blocks each call until `end` is notified.
     #[derive(Default)]
     struct Slow {
         started: Notify,
@@ -419,7 +415,7 @@ mod tests {
         out.freeze()
     }
 
-    /// Returns the number of the call that was refused next, and the refusal.
+    /// Returns the call number and error of the next response.
     async fn next_rejection(responses: &mut Body) -> (u64, String) {
         let chunk = responses.frame().await.unwrap().unwrap();
         let mut frames = Frames::new(1 << 10);

@@ -1,4 +1,4 @@
-//! Checks new tasks, and makes the command that creates them.
+//! Validates new tasks and builds the command that creates them.
 
 use bytes::Bytes;
 use prost::Message;
@@ -62,7 +62,7 @@ pub fn labels(at: Fields, labels: &[String]) -> ApiResult<()> {
     Ok(())
 }
 
-/// Checks a new task that is within its bounds, and gives it what its caller has left out.
+/// Validates a task whose size limits are already checked, and fills in a missing id.
 pub fn new_task(at: Fields, mut task: v1::NewTask, context: RequestContext) -> ApiResult<Creation> {
     if task.unique_key.is_empty() && (task.unique_running || task.replace) {
         return Err(at
@@ -84,7 +84,7 @@ pub fn new_task(at: Fields, mut task: v1::NewTask, context: RequestContext) -> A
     let mut message = message(&task, context.sent.get(at.place()));
     if task.id.is_empty() {
         task.id = new_id();
-        // The new id is appended to the message, since protobuf takes the last value of a field.
+        // Protobuf keeps the last value of a field, so appending the id sets it.
         let id = v1::NewTask {
             id: task.id.clone(),
             ..v1::NewTask::default()
@@ -104,8 +104,8 @@ pub fn new_task(at: Fields, mut task: v1::NewTask, context: RequestContext) -> A
     Ok(new)
 }
 
-/// Returns a task's message for the log: the bytes that its caller has sent. Protobuf lets a caller repeat
-/// fields without end, or send a task in parts. Such a task is encoded anew, so that the log gets what was checked.
+/// Returns the bytes to write to the log, normally as the client sent them. Protobuf allows repeating a field or
+/// splitting a message, so such a task is re-encoded: the log gets only what was validated.
 fn message(task: &v1::NewTask, sent: Option<&RawTask>) -> Bytes {
     let carried = match sent {
         None | Some(RawTask::Absent) => return task.encode_to_vec().into(),
@@ -125,12 +125,13 @@ fn message(task: &v1::NewTask, sent: Option<&RawTask>) -> Bytes {
     typed.chain([carried.bytes()]).flatten().copied().collect()
 }
 
-/// Fits a task to a store below level 5, whose commands have no details. Details that decide are refused.
+/// Adapts a task to a store below feature level 5, whose commands have no details. Details that affect behaviour are
+/// rejected.
 fn downgrade(new: &mut Creation, level: u32) -> ApiResult<()> {
     if new.task.attempts_max == 0 {
         new.task.attempts_max = level::attempts_default(level);
     }
-    // Clients add a trace by themselves, which must not cost the task while a store is upgraded.
+    // Clients add trace context automatically, so drop it rather than fail the create during an upgrade.
     match new.extras.details.take() {
         Some(details) if !details.deciding().is_empty() => {
             Err(Rejection::FeatureNotActive { level: 5 }.into())
@@ -153,13 +154,12 @@ mod tests {
         sent: &[],
     };
 
-    /// Every text, number and payload of the batch is as large as allowed, and one entry still holds the
-    /// batch.
+    /// Every field has its maximum size.
     #[test]
     fn the_largest_batch_of_creates_fits_into_an_entry() {
         let bytes = BATCH_BYTES_MAX / BATCH_ITEMS_MAX;
         fits(create_batch(batch(vec![7; bytes], String::new()), CONTEXT).unwrap());
-        // The number and the length of the field take five bytes.
+        // The field's tag and length take five bytes.
         let mut largest = batch(Vec::new(), "s".repeat(bytes - 5));
         for task in &mut largest.tasks {
             (task.run_ms_max, task.start_by_ms) = (u64::MAX, NOT_BEFORE_AHEAD_MS_MAX);
@@ -190,7 +190,7 @@ mod tests {
             priority: 1,
             ..Default::default()
         };
-        // The payload's number and length take three bytes, and each priority two.
+        // The payload's tag and length take three bytes, and each priority two.
         for repeats in [(TASK_MESSAGE_BYTES_BESIDE - 5) / 2, 2_000] {
             let message = [
                 batch.tasks[0].encode_to_vec(),

@@ -1,5 +1,4 @@
-//! Makes a call in wire types, for both protocols: checks the request, calls the service, converts the answer
-//! and counts.
+//! Runs an operation for any protocol: authenticates, validates, authorizes, calls the service and records metrics.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -26,11 +25,10 @@ use state::command::{Outcome, Rejection};
 use state::id::Name;
 use state::task::carried::Carried;
 
-/// How long before its caller gives up a waiting request is answered, in milliseconds.
+/// A long poll ends this long before the client's deadline.
 const RESPONSE_MARGIN_MS: u64 = 200;
-/// Largest request, in bytes, that can be read without holding up the other requests of its connection.
+/// Larger requests get their own task, so that they do not block their connection.
 const INLINE_BYTES_MAX: usize = 64 << 10;
-/// Retry advice for a request that began before the store had rules, in milliseconds.
 const RULES_RETRY_MS: u64 = 50;
 
 #[derive(Clone)]
@@ -38,11 +36,11 @@ pub struct Dispatcher {
     door: Arc<dyn Door>,
     metrics: Arc<Metrics>,
     authenticator: Arc<Authenticator>,
-    /// The token and certificate of the request. A store without rules does not look.
+    /// `None` if the store had no access rules when the request arrived.
     credentials: Option<Credentials>,
 }
 
-/// When a call began and how long its caller will wait.
+/// When a call started, and the client's timeout, if it sent one.
 #[derive(Debug, Clone, Copy)]
 pub struct Deadline {
     started: Instant,
@@ -62,8 +60,8 @@ impl Deadline {
         self.started + self.timeout.map_or(max, |timeout| timeout.min(max))
     }
 
-    /// Returns the wait of a request, shortened so that time is left to answer. Tasks that are granted to a
-    /// caller that is gone are released, but late.
+    /// Shortens a long poll so that the response arrives in time. Tasks claimed for a client that has given up are
+    /// released only after a delay.
     fn wait_ms(&self, wait_ms: u64) -> u64 {
         let Some(timeout) = self.timeout else {
             return wait_ms;
@@ -82,7 +80,6 @@ impl Dispatcher {
         }
     }
 
-    /// Lets these find out who calls, if the store has rules.
     pub fn with_authenticator(self, authenticator: Arc<Authenticator>) -> Dispatcher {
         Dispatcher {
             authenticator,
@@ -90,7 +87,7 @@ impl Dispatcher {
         }
     }
 
-    /// Returns the calls of one caller.
+    /// Returns the dispatcher for one request. `credentials` is called only if the store has access rules.
     pub fn for_client(&self, credentials: impl FnOnce() -> Credentials) -> Cow<'_, Dispatcher> {
         let rules = self.door.rules();
         match rules.is_some_and(|rules| rules.borrow().is_some()) {
@@ -167,20 +164,21 @@ impl Dispatcher {
         self.door.store_id()
     }
 
-    /// Returns the name of the member that leads, if another one does and can take the clients of this one as well.
+    /// Returns the leader to redirect clients to, if it is another member and this one has few enough connections to
+    /// hand over.
     pub fn leader(&self) -> Option<String> {
         let connections = self.metrics.gauges.connections.get();
         let are_few = connections <= CONNECTIONS_PASSED_ON_MAX as u64;
         are_few.then(|| self.door.leader()).flatten()
     }
 
-    /// Returns whether the member is about to end its connections.
+    /// Whether the member is shutting down.
     pub fn is_closing(&self) -> bool {
         self.door.is_closing()
     }
 
-    /// Makes a call with an encoded request, and encodes the answer. A call that may keep a processor busy for long
-    /// gets a task of its own, because the others of its connection share one.
+    /// Runs an operation on an encoded request. Reads and large requests may use much CPU, so they are spawned off the
+    /// connection's task.
     pub async fn serve(
         &self,
         operation: &'static Operation,
@@ -201,7 +199,8 @@ impl Dispatcher {
         })
     }
 
-    /// Makes a call. Encoded new tasks stand beside the request, and carried fields of tasks beside the answer.
+    /// Runs an operation on a decoded request. `sent` has its new tasks as encoded, and the result includes the
+    /// pass-through fields of the tasks in the response.
     pub async fn call<Q: Call>(
         &self,
         request: Q,
@@ -231,7 +230,6 @@ impl Dispatcher {
         result
     }
 
-    /// Passes a request to the service, if its caller may make it.
     async fn dispatch(
         &self,
         right: Right,
@@ -253,7 +251,8 @@ impl Dispatcher {
         }
     }
 
-    /// Lets the rules decide. A request that waits is made anew when they change, so it ends if its right is gone.
+    /// Authorizes and sends a request. A long poll is restarted whenever the access rules change, so it ends if its
+    /// permission is revoked.
     async fn dispatch_authorized(
         &self,
         mut rules: Rules,
@@ -300,19 +299,19 @@ impl Dispatcher {
     }
 }
 
-/// Returns whether a request may wait for long on a store without rules. Claims are the busiest ones that wait, so the
-/// client port itself ends them when the first rules come.
+/// Whether a request must notice that authorization gets enabled while it waits. Claims are the hot path, so the client
+/// port cancels those itself.
 fn must_watch_rules(request: &Request, wait_ms: u64) -> bool {
     wait_ms > 0 && !matches!(request, Request::Claim { .. })
 }
 
-/// Returns the error for a request that began before the store had rules, so that nobody has admitted who calls.
+/// The request arrived before authorization was enabled, so its credentials were not read.
 fn authorization_just_enabled() -> Problem {
     let detail = "authorization was just enabled; retry the request";
     Problem::new(Reason::NotReady, detail).retry_after_ms(RULES_RETRY_MS)
 }
 
-/// Leaves out the values that stand in the way of a write and that its caller may not read.
+/// A failed transaction returns the conflicting records. Removes the values that the caller may not read.
 fn redact_unreadable(
     mut response: Response,
     namespace: Option<&Name>,

@@ -21,7 +21,7 @@ use service::request::{Here, Request};
 use state::id::Name;
 use state::validate::REQUEST;
 
-/// Adds to a read how its caller wants it to be answered.
+/// Makes the receiving member serve a read locally if it has a `min_revision` or a wait.
 fn local_read(read: Request, min_revision: Option<u64>, wait_ms: u64) -> Request {
     if min_revision.is_none() && wait_ms == 0 {
         return read;
@@ -37,14 +37,13 @@ fn page_size(requested: u32) -> u32 {
     or_default(requested, PAGE_SIZE_DEFAULT as u32)
 }
 
-/// The moment at which a request arrived.
 #[derive(Debug, Clone, Copy)]
 pub struct RequestContext<'a> {
     pub now_ms: u64,
-    /// The feature level of the store, which decides between old and new defaults.
+    /// The store's feature level, which selects defaults and command formats.
     pub level: u32,
-    /// The new tasks as they were encoded, by their place in the list of the request. Requests that the member makes
-    /// itself have none.
+    /// The request's new tasks as the client encoded them, by list index. Empty for requests that the member builds
+    /// itself.
     pub sent: &'a [RawTask],
 }
 
@@ -59,7 +58,7 @@ pub fn new_id() -> String {
     Uuid::now_v7().to_string()
 }
 
-/// Returns the id that a caller has given, or a new one.
+/// Ids are generated before a request is forwarded, so that internal retries reuse them.
 fn or_new_id(id: String) -> String {
     if id.is_empty() { new_id() } else { id }
 }

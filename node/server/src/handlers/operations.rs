@@ -1,8 +1,8 @@
-//! The operations that clients can call, one row each. Both servers, the routes, the metrics and the OpenAPI
-//! document follow from this table and from the `.proto` files.
+//! The table of client operations. The gRPC and HTTP servers, the metrics and the OpenAPI document derive from it and
+//! from the `.proto` files.
 //!
-//! A new operation takes a method in the `.proto`, a row here, and what it does: a command of the state with
-//! the feature level at which it starts (`service/level.rs`), or a read of the service.
+//! A new operation needs a method in a `.proto` file, a row here, and either a read in the service or a state command
+//! with its feature level.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
@@ -28,17 +28,17 @@ use state::access::Right;
 use state::command::Action;
 use state::validate::{Bounded, REQUEST};
 
-/// Rows of the table: `Request -> Answer`, the right that a caller needs, its paths in HTTP, and how it is asked of the
-/// service and answered. A path names fields of the request in braces. `with` names the field that is the body: a message
-/// as JSON, or bytes as they are. Otherwise the body is the whole request, and GET and DELETE have a query
-/// instead.
+/// Each row is `Request -> Response, permission, HTTP routes => handler`. The handler returns the request for the
+/// service and the function that converts its response.
+///
+/// Braces in a path name request fields. `with` names the field that is the body: a message as JSON, or raw bytes.
+/// Otherwise the body is the whole request, and GET and DELETE use the query.
 macro_rules! operations {
     ($(
         $request:ident -> $response:ident, $right:ident,
         $($http:ident $path:literal $(with $body:ident)?),+
         => |$input:ident, $context:tt| $prepare:expr;
     )+) => {
-        /// All rows.
         pub fn all() -> impl Iterator<Item = &'static Operation> {
             [$(<v1::$request as Call>::operation(),)+].into_iter()
         }
@@ -175,7 +175,7 @@ operations! {
     ListSchedulesRequest -> ListSchedulesResponse, Read,
         GET "/v1/namespaces/{namespace}/schedules"
         => |request, _| schedules::list(request)?;
-    // Single records have methods in HTTP alone.
+    // These operations exist only in HTTP.
     GetRecordRequest -> Record, Read,
         GET "/v1/namespaces/{namespace}/records/{key}"
         => |request, _| single::get(request)?;
@@ -193,22 +193,20 @@ operations! {
         => |request, _| single::release(request)?;
 }
 
-/// A request for the service, with the function that turns the service's response into the answer.
+/// A request for the service, and the function that converts its response.
 pub type Prepared<F> = ApiResult<(Request, F)>;
 
-/// Turns the service's response into the answer `A`.
 pub trait MapResponse<A>: FnOnce(Response) -> ApiResult<A> + Send {}
 
 impl<A, F: FnOnce(Response) -> ApiResult<A> + Send> MapResponse<A> for F {}
 
-/// A request of the protocol.
+/// A protobuf request with a row in the table.
 pub trait Call: prost::Message + Name + Default + 'static {
     type Response: prost::Message + Name;
-    /// The right that a caller needs on the queue or record, if the store has rules. `service/rights.rs` says where a
-    /// part of a request needs another right.
+    /// The permission required on the queue or record. The service's authorization code lists the parts of a request
+    /// that need another one.
     const RIGHT: Right;
 
-    /// Returns the row of the table.
     fn operation() -> &'static Operation;
 
     fn prepare(self, context: RequestContext) -> Prepared<impl MapResponse<Self::Response>>;
@@ -217,12 +215,12 @@ pub trait Call: prost::Message + Name + Default + 'static {
 pub struct Operation {
     /// The name in metrics and in the OpenAPI document, such as `create_batch`.
     pub name: String,
-    /// `None` for an operation that only HTTP has.
+    /// `None` for an HTTP-only operation.
     pub grpc: Option<&'static protocol::Method>,
     pub request: &'static protocol::Message,
     pub response: &'static protocol::Message,
     pub routes: Vec<Route>,
-    /// Makes the call with an encoded request, and encodes the answer.
+    /// Takes an encoded request and returns the encoded response.
     pub serve: Serve,
 }
 
@@ -232,11 +230,11 @@ pub struct Route {
     pub body: Option<&'static str>,
 }
 
-/// Where a request has the fields that its path does not name.
+/// Where the fields come from that the path does not set.
 pub enum Content {
     Query,
     Json,
-    /// The body is this field, byte by byte, and all others are in the query.
+    /// The raw body is this field, and the others are in the query.
     Raw(&'static protocol::Field),
 }
 
@@ -267,7 +265,6 @@ impl Operation {
         }
     }
 
-    /// Finds the operation of a gRPC path.
     pub fn by_grpc_path(path: &str) -> Option<&'static Operation> {
         static BY_PATH: LazyLock<HashMap<&str, &Operation>> = LazyLock::new(|| {
             let paths = all().filter_map(|operation| Some((operation.grpc?.path, operation)));
@@ -276,18 +273,17 @@ impl Operation {
         BY_PATH.get(path).copied()
     }
 
-    /// Returns whether the operation changes nothing.
     pub fn is_read(&self) -> bool {
         self.grpc.is_some_and(|grpc| grpc.is_read)
             || self.routes.iter().all(|route| route.method == Method::GET)
     }
 
-    /// Returns what the operation does, for people.
+    /// The description for the OpenAPI document.
     pub fn about(&self) -> &str {
         self.grpc.map_or(self.request.about, |grpc| grpc.about)
     }
 
-    /// Returns whether the operation changes one thing and has an answer of a few bytes.
+    /// Whether this is a write whose response is only a few bytes.
     pub fn has_small_response(&self) -> bool {
         let is_small = |field: &protocol::Field| {
             let is_large = matches!(field.kind, Kind::Bytes { .. } | Kind::Message(_));

@@ -1,4 +1,5 @@
-//! Page tokens are opaque to callers, and valid only for the list that returned them.
+//! Page tokens are opaque, and valid only for the query that returned them. A token is a version, a position, and a
+//! checksum over the position and the query.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -10,10 +11,8 @@ use state::id::{Key, Name};
 use state::task::queues::{QueueFilter, QueuePlace};
 
 const VERSION: u8 = 1;
-/// The bytes of a checksum. A token has its version, a position and a checksum.
 const CHECKSUM_BYTES: usize = 8;
 
-/// Returns the token that continues `list` after `after_seq`.
 pub fn encode_tasks(after_seq: u64, list: &List) -> String {
     encode(&after_seq.to_be_bytes(), tasks_scope(list))
 }
@@ -24,7 +23,6 @@ pub fn decode_tasks(token: &str, list: &List) -> ApiResult<u64> {
     Ok(u64::from_be_bytes(position))
 }
 
-/// Returns the token that continues a list of records after `key`.
 pub fn encode_records(key: &Key, list: &ListRecords) -> String {
     encode(key.as_str().as_bytes(), records_scope(list))
 }
@@ -36,7 +34,6 @@ pub fn decode_records(token: &str, list: &ListRecords) -> ApiResult<Key> {
     key.ok_or_else(|| invalid("prefix and order"))
 }
 
-/// Returns the token that continues a list of queues at `next`.
 pub fn encode_queues(next: &QueuePlace, filter: &QueueFilter) -> String {
     let position = format!("{}/{}", next.namespace, next.queue);
     encode(position.as_bytes(), queues_scope(filter))
@@ -53,7 +50,6 @@ pub fn decode_queues(token: &str, filter: &QueueFilter) -> ApiResult<QueuePlace>
     })
 }
 
-/// Returns the token that continues a list of schedules at `name`.
 pub fn encode_schedules(name: &Name, namespace: &Name) -> String {
     encode(name.as_str().as_bytes(), schedules_scope(namespace))
 }
@@ -74,9 +70,9 @@ fn encode(position: &[u8], scope: Vec<u8>) -> String {
     URL_SAFE_NO_PAD.encode(token)
 }
 
-/// Returns the position in a token, if the token is one of this list.
+/// Returns the position if the token belongs to this query.
 fn decode(token: &str, scope: Vec<u8>) -> Option<Vec<u8>> {
-    // Longer tokens are not worth decoding: the longest position is a key.
+    // The longest position is a record key.
     let token = Some(token).filter(|token| token.len() <= 2 * KEY_BYTES_MAX)?;
     let bytes = URL_SAFE_NO_PAD.decode(token).ok()?;
     let (version, rest) = bytes.split_first()?;

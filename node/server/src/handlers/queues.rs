@@ -1,4 +1,4 @@
-//! Converts calls about the rules of queues.
+//! Handlers for queue settings, pause and delete.
 
 use taskstore_api::v1;
 

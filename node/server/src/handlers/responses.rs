@@ -1,4 +1,4 @@
-//! Converts the service's answers to wire messages, for both protocols.
+//! Converts the service's responses about tasks, queue lists and members to protobuf.
 
 use std::fmt;
 
@@ -11,7 +11,7 @@ use state::command::{Created, Outcome, Rejection, Settled};
 use state::encoded::Encoded;
 use state::task::queues::QueueFilter;
 
-/// Takes out of a response what answers the request.
+/// Matches the expected variants of a response. Any other is an internal error.
 macro_rules! expect_response {
     ($response:expr, $($part:pat => $taken:expr),+ $(,)?) => {
         match $response {
@@ -22,7 +22,6 @@ macro_rules! expect_response {
 }
 pub(crate) use expect_response;
 
-/// Logs and returns the error for an answer that does not fit the request.
 pub fn unexpected(response: &impl fmt::Debug) -> Problem {
     tracing::error!(?response, "unexpected response from the service");
     Problem::new(Reason::Internal, "unexpected response from the service")
@@ -76,7 +75,7 @@ fn settle_response(settled: Settled) -> v1::SettleResponse {
     }
 }
 
-/// Answers with the state of a task, or with the end of the lease on a record.
+/// The state is unspecified for a record lease.
 pub fn settle(response: Response) -> ApiResult<v1::SettleResponse> {
     use v1::settle_result::Result as Item;
     expect_response!(one_change(response)?, Item::Settled(settled) => settled)
@@ -94,7 +93,6 @@ fn one_change(response: Response) -> ApiResult<v1::settle_result::Result> {
     )?)
 }
 
-/// Converts the outcome of a single change of a lease.
 fn changed(outcome: Outcome) -> ApiResult<v1::settle_result::Result> {
     use v1::settle_result::Result as Item;
     match outcome {

@@ -1,4 +1,4 @@
-//! The calls about schedules: converts wire messages to requests of the service, and its answers back.
+//! Handlers for schedules.
 
 use prost::Message;
 use taskstore_api::v1;
@@ -19,7 +19,7 @@ use state::schedule::command::{Change, Set};
 use state::schedule::row::ScheduleRow;
 use state::validate::{Bounded, REQUEST};
 
-/// Asks for the list that begins at the name of the schedule. The first item is the schedule, if there is one.
+/// Lists one schedule starting at the name, and checks that it is the requested one.
 pub fn get(request: v1::GetScheduleRequest) -> Prepared<impl MapResponse<v1::Schedule>> {
     let (namespace, name) = names(&request.namespace, &request.name)?;
     let list = ListSchedules {

@@ -1,6 +1,5 @@
-//! Converts wire messages to requests of the service. Their bounds are checked already; names, ids and the rules between
-//! fields are checked here, once for both protocols. Ids that the caller left out are created here, before anything is
-//! forwarded, so that a retry uses the same ids.
+//! Converts requests about existing tasks to service requests. Size limits are already checked; this checks names, ids
+//! and constraints between fields.
 
 use taskstore_api::v1;
 
@@ -59,7 +58,7 @@ pub fn extend(at: Fields, request: v1::ExtendRequest) -> ApiResult<Command> {
     }
 }
 
-/// Returns the request for a single change of a lease. Only a change of a record needs the newer form.
+/// Only record leases need `WriteEach`, which older leaders do not know.
 pub fn one_change(command: Command) -> Request {
     match command {
         Command::Write(_) => Request::WriteEach(vec![command]),
@@ -67,7 +66,6 @@ pub fn one_change(command: Command) -> Request {
     }
 }
 
-/// Checks one item of a batch of settles.
 pub fn settle(at: Fields, settle: v1::Settle) -> ApiResult<Settle> {
     use v1::settle::Action;
     match settle.action {
@@ -111,7 +109,7 @@ pub fn release(at: Fields, request: v1::ReleaseRequest) -> ApiResult<Settle> {
     })
 }
 
-/// Checks the release of a task or of a record.
+/// Releases a task lease or a record lease.
 pub fn release_any(at: Fields, request: v1::ReleaseRequest) -> ApiResult<Command> {
     match records::held(at, request.lease.clone())? {
         (namespace, Held::Record { key, token }) => Ok(records::release(namespace, key, token)),
@@ -171,7 +169,7 @@ pub fn act(request: v1::ActRequest) -> ApiResult<Request> {
     act_on(&request.namespace, target, action)
 }
 
-/// To run all tasks means those that were discarded: to bring every task forward cannot be undone.
+/// Without states, a bulk retry selects only discarded tasks, because making every scheduled task due cannot be undone.
 fn filter(filter: v1::Filter, action: Action) -> ApiResult<Target> {
     let at = Fields::Member("filter");
     filter.check(at)?;
@@ -183,7 +181,7 @@ fn filter(filter: v1::Filter, action: Action) -> ApiResult<Target> {
         queue: at.name("queue", &filter.queue)?,
         selection,
         kind: filter.kind,
-        // For the state, a task that is not finished has finished at 0.
+        // Unfinished tasks have a finish time of 0, and must not match.
         finished_from_ms: match filter.finished_before_ms {
             0 => filter.finished_from_ms,
             _ => filter.finished_from_ms.max(1),
@@ -205,7 +203,7 @@ pub fn one_settle(settle: Settle) -> Request {
     Request::Write(Command::Settle(vec![settle]))
 }
 
-/// Checks the lease on a task.
+/// Validates a task lease.
 pub fn lease(at: Fields, lease: Option<v1::Lease>) -> ApiResult<Lease> {
     let lease = lease.ok_or_else(|| at.invalid("lease", "is required"))?;
     if !lease.key.is_empty() {

@@ -1,6 +1,7 @@
-//! Handles the fields of tasks that this version may not know, in encoded messages, since prost drops such fields. One
-//! that decides is refused: the task would run without the limit that its creator has given it. Carried ones stay in
-//! the bytes of a new task, and are put into answers.
+//! Handles fields from newer clients, which prost would silently drop.
+//!
+//! An unknown queue setting or task field is rejected, because ignoring it could lift a limit that the client asked
+//! for. The exception is a task's pass-through ("carried") fields, which are stored as sent and added to responses.
 
 use std::slice;
 
@@ -13,14 +14,14 @@ use crate::error::{ApiResult, Problem};
 use crate::protocol::{self, Field, Kind, Message};
 use state::task::carried::{self, Carried, fields};
 
-/// A new task as its caller has encoded it.
+/// A new task as the client encoded it.
 #[derive(Debug, Default)]
 pub enum RawTask {
     #[default]
     Absent,
     Whole(Bytes),
-    /// The joined parts of a task. They may say more than the decoded request does, since a decoder drops a part when
-    /// another field of its `oneof` follows.
+    /// A task that was sent in several parts. They may hold more than the decoded request, because a decoder drops a
+    /// part when another case of its `oneof` follows.
     Parts(Vec<u8>),
 }
 
@@ -34,7 +35,7 @@ impl RawTask {
     }
 }
 
-/// Returns the new tasks in a well-formed request, by their place in its list.
+/// Rejects unknown fields in a well-formed request, and returns its new tasks by list index.
 pub fn scan_request(request: &Message, encoded: &Bytes) -> ApiResult<Vec<RawTask>> {
     let mut found = Vec::new();
     scan(request, encoded, 0, &mut found)?;
@@ -59,7 +60,7 @@ fn scan(
     for (outer, inner) in messages_in(message) {
         let items = fields(encoded).filter(|(number, _)| *number == outer.number);
         for (index, (_, item)) in items.enumerate() {
-            // A field that is no list may come in several parts, which protobuf joins.
+            // A singular field may come in several parts, which protobuf merges.
             let position = if outer.is_list { index } else { position };
             scan(inner, &encoded.slice_ref(content(item)), position, found)?;
         }
@@ -81,7 +82,7 @@ fn reject_unknown<'a>(
     Ok(())
 }
 
-/// Appends their carried fields to the tasks in an encoded answer, in order.
+/// Appends the pass-through fields to the tasks in an encoded response, in order.
 pub fn restore_carried(response: &Message, encoded: Vec<u8>, carried: &[Carried]) -> Vec<u8> {
     match carried.iter().all(|task| task.bytes().is_empty()) {
         true => encoded,
@@ -107,7 +108,7 @@ fn with_carried(message: &Message, encoded: &[u8], carried: &mut slice::Iter<Car
     out
 }
 
-/// Returns the fields of a message that hold messages, with those.
+/// Returns the message-typed fields with their types.
 fn messages_in(message: &Message) -> impl Iterator<Item = (&Field, &'static Message)> {
     message.fields.iter().filter_map(|field| match field.kind {
         Kind::Message(inner) => Some((field, protocol::at(inner))),
@@ -115,7 +116,7 @@ fn messages_in(message: &Message) -> impl Iterator<Item = (&Field, &'static Mess
     })
 }
 
-/// Returns what follows the key and the length of a field.
+/// Strips the tag and length of a field.
 fn content(mut field: &[u8]) -> &[u8] {
     let _ = (decode_key(&mut field), decode_varint(&mut field));
     field
@@ -127,7 +128,7 @@ mod tests {
 
     use super::*;
 
-    /// Whether a request is refused whose task has a field of this number, inside the fields of `path`.
+    /// Whether a request is rejected if the message at `path` has a field with this number.
     fn is_rejected(request: &str, path: &[&str], number: u32) -> bool {
         let mut numbers = Vec::new();
         let mut message = protocol::message(request);

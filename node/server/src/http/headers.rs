@@ -1,4 +1,4 @@
-//! Headers of HTTP that say the same as a field of the request.
+//! HTTP headers that are alternatives to request fields: idempotency keys and preconditions.
 
 use http::header::{CONTENT_ENCODING, IF_MATCH, IF_NONE_MATCH};
 use http::{HeaderMap, HeaderValue};
@@ -8,20 +8,20 @@ use crate::grpc::{IDEMPOTENCY_KEY, reject_idempotency_key};
 use crate::json::{self, Value};
 use crate::protocol::{Field, Message};
 
-/// Headers, each with the field of a request that says the same.
+/// Header and field name.
 const FIELD_HEADERS: [(&str, &str); 3] = [
     ("Idempotency-Key", "request_id"),
     ("If-Match", "if_revision"),
     ("If-None-Match", "if_revision"),
 ];
 
-/// Returns the headers that a request may have instead of fields.
+/// Returns the headers that a request type accepts.
 pub fn of_request(of: &'static Message) -> impl Iterator<Item = (&'static str, &'static Field)> {
     let all = FIELD_HEADERS.into_iter();
     all.filter_map(|(header, field)| Some((header, of.field(field)?)))
 }
 
-/// Refuses `Idempotency-Key` on a request without a `request_id`, because that header must not be ignored.
+/// Rejects `Idempotency-Key` if the request has no `request_id`, because it must not be silently ignored.
 pub fn reject_unsupported(of: &Message, headers: &HeaderMap) -> ApiResult<()> {
     match of.field("request_id") {
         Some(_) => Ok(()),
@@ -29,7 +29,7 @@ pub fn reject_unsupported(of: &Message, headers: &HeaderMap) -> ApiResult<()> {
     }
 }
 
-/// Adds what the headers say to an encoded request.
+/// Appends the header values to an encoded request.
 pub fn append_fields(of: &Message, headers: &HeaderMap, encoded: &mut Vec<u8>) -> ApiResult<()> {
     if let (Some(field), Some(key)) = (of.field("request_id"), headers.get(IDEMPOTENCY_KEY)) {
         let key = text(IDEMPOTENCY_KEY, key)?;
@@ -63,7 +63,7 @@ pub fn append_fields(of: &Message, headers: &HeaderMap, encoded: &mut Vec<u8>) -
     Ok(())
 }
 
-/// Returns whether a body is compressed. The value of a record may be: it is kept as it comes.
+/// Matters only for JSON bodies: a record value is stored as sent.
 pub fn is_compressed(headers: &HeaderMap) -> bool {
     let encoding = headers.get(CONTENT_ENCODING);
     encoding.is_some_and(|encoding| !encoding.is_empty() && encoding != "identity")
@@ -74,21 +74,20 @@ fn text<'a>(name: &str, value: &'a HeaderValue) -> ApiResult<&'a str> {
     text.map_err(|_| Problem::field(name, "must contain only visible ASCII characters"))
 }
 
-/// Reads the revision in an ETag, whether it is marked as weak or not.
+/// Parses a strong or weak ETag.
 fn revision(etag: &str) -> Option<u64> {
     let etag = etag.strip_prefix("W/").unwrap_or(etag);
     etag.strip_prefix('"')?.strip_suffix('"')?.parse().ok()
 }
 
-/// Returns the ETag of a revision. Answers with the same strong ETag are equal byte by byte; with a weak one they only
-/// show the same revision.
+/// Responses with the same strong ETag are byte-identical. A weak one guarantees only the same revision.
 pub fn etag(revision: u64, is_weak: bool) -> HeaderValue {
     let weak = if is_weak { "W/" } else { "" };
     let etag = format!("{weak}\"{revision}\"");
     HeaderValue::from_str(&etag).expect("digits in quotes are a valid header")
 }
 
-/// Returns whether the caller has this revision already. Its `If-None-Match` may name several.
+/// Whether `If-None-Match` lists this revision.
 pub fn matches_etag(revision: u64, headers: &HeaderMap) -> bool {
     let mut etags = headers
         .get_all(IF_NONE_MATCH)

@@ -1,4 +1,4 @@
-//! The operations over HTTP and JSON. Path, query and body become the same requests that gRPC carries.
+//! The HTTP/JSON API. The path, query, headers and body are encoded as the same protobuf request that gRPC carries.
 
 mod headers;
 mod openapi;
@@ -22,7 +22,6 @@ use crate::net::body::read_body;
 use crate::protocol::Field;
 use limits::REQUEST_BYTES_MAX;
 
-/// Answers a request, for which the routes have `found` an operation or an error.
 pub async fn serve(
     dispatcher: &Dispatcher,
     matched: ApiResult<RouteMatch>,
@@ -67,7 +66,7 @@ pub async fn serve(
     headers::append_fields(operation.request, &head.headers, &mut message)?;
     let number = |field: &Field| json::last_number(&message, field.number);
     let is_raw = raw(operation).is_some_and(|raw| number(raw) != 0);
-    // Where a request can choose a view, only the full one has payloads and results.
+    // Only the FULL view has payloads and results.
     let view = operation.request.field("view").map(number);
     let with_bytes = view.is_none_or(|view| view == v1::View::Full as u64);
     let encoded = (operation.serve)(dispatcher, message.into(), deadline).await?;
@@ -86,7 +85,7 @@ pub async fn serve(
         return Ok(render());
     };
     let revision = json::last_number(&encoded, revision.number);
-    // The lease, which only JSON shows, changes without the revision.
+    // The JSON form includes the lease, which changes without a new revision.
     let is_weak = !is_raw && operation.response.field("lease_ms").is_some();
     let etag = headers::etag(revision, is_weak);
     let is_unmodified =
@@ -99,8 +98,7 @@ pub async fn serve(
     Ok(response)
 }
 
-/// Returns the field with the revision of the record whose path is asked for. Other revisions are not of what the path
-/// names.
+/// Returns the response field for the ETag, if the route addresses a single record.
 pub fn revision_of_record(operation: &Operation, route: &Route) -> Option<&'static Field> {
     let has_record = [Method::GET, Method::PUT].contains(&route.method);
     let is_of_record = has_record && route.path.ends_with("/records/{key}");
@@ -110,17 +108,17 @@ pub fn revision_of_record(operation: &Operation, route: &Route) -> Option<&'stat
         .filter(|_| is_of_record)
 }
 
-/// Returns whether a caller that has the current revision is answered with 304.
+/// Whether the route responds to `If-None-Match` with 304.
 pub fn is_conditional_get(operation: &Operation, route: &Route) -> bool {
     route.method == Method::GET && revision_of_record(operation, route).is_some()
 }
 
-/// Returns the field of a request that asks for a value alone, if the operation has one.
+/// Returns the request field that selects a raw value, if the operation has one.
 pub fn raw(operation: &Operation) -> Option<&'static Field> {
     operation.request.field("raw")
 }
 
-/// Returns 201 for an answer that says that nothing existed before.
+/// Returns 201 if the response says that something was created.
 fn status(operation: &Operation, encoded: &[u8]) -> StatusCode {
     match operation.response.field("existed") {
         Some(existed) if json::last_number(encoded, existed.number) == 0 => StatusCode::CREATED,
@@ -128,7 +126,7 @@ fn status(operation: &Operation, encoded: &[u8]) -> StatusCode {
     }
 }
 
-/// Reads the query of a path. Each parameter may be given once.
+/// Parses a query string. Repeated parameters are rejected.
 fn query(query: &str) -> ApiResult<Vec<(String, String)>> {
     let mut parameters: Vec<(String, String)> = Vec::new();
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
@@ -153,7 +151,7 @@ fn respond(status: StatusCode, content_type: &'static str, body: Body) -> Respon
     (status, [(CONTENT_TYPE, content_type)], body).into_response()
 }
 
-/// Takes the body out of an answer to HEAD, and leaves its length.
+/// Drops the body of a HEAD response, but keeps its length.
 pub fn without_body(response: Response) -> Response {
     let (mut head, body) = response.into_parts();
     if let Some(length) = body.size_hint().exact() {

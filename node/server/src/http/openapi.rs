@@ -1,5 +1,4 @@
-//! The OpenAPI 3.1 document of the HTTP API, made from the table of operations and the comments of the
-//! protocol.
+//! Builds the OpenAPI 3.1 document from the table of operations and the comments in the `.proto` files.
 
 use std::sync::LazyLock;
 
@@ -10,15 +9,13 @@ use crate::handlers::operations::{self, Content, Operation, Route};
 use crate::http;
 use crate::protocol::{self, Field, Kind, Message};
 
-/// The path of the document.
 pub const PATH: &str = "/v1/openapi.json";
 
-/// The group of calls that only HTTP has: all of them are about records.
+/// All HTTP-only operations are on records.
 const HTTP_ONLY_TAG: &str = "Records";
-/// A lease names a task (`id`) or a record (`key`).
+/// A lease is on a task (`id`) or a record (`key`).
 const LEASE_TARGETS: [&str; 2] = ["id", "key"];
-/// Names in answers that may be absent, by their messages: `state` where the lease was one of a record, and `waits_for`
-/// of a task that does not wait.
+/// Enum fields that a response may omit: `state` for a record lease, and `waits_for` for a task that is not waiting.
 const OPTIONAL_ENUMS: [(&str, &str); 2] = [("SettleResponse", "state"), ("Task", "waits_for")];
 
 pub static DOCUMENT: LazyLock<String> = LazyLock::new(|| document().to_string());
@@ -45,7 +42,7 @@ fn document() -> Value {
     })
 }
 
-/// The form of every refusal, after RFC 9457.
+/// The schema of every error (RFC 9457).
 fn problem() -> Value {
     json!({
         "type": "object",
@@ -62,10 +59,10 @@ fn problem() -> Value {
     })
 }
 
-/// The schemas that several operations share.
+/// `components.schemas`.
 struct Schemas(Map<String, Value>);
 
-/// The side of a call that a message belongs to. A request lacks the fields that its path names.
+/// A request schema omits the fields that the path sets.
 #[derive(Clone, Copy)]
 enum Direction<'a> {
     Request { path_params: &'a [&'a str] },
@@ -73,7 +70,7 @@ enum Direction<'a> {
 }
 
 impl Direction<'_> {
-    /// Returns whether the message is the same in all its places.
+    /// Whether the schema is independent of the route, and so can be a component.
     fn is_shared(self, of: &Message) -> bool {
         let Direction::Request { path_params } = self else {
             return true;
@@ -95,7 +92,7 @@ impl Schemas {
         let direction = Direction::Request {
             path_params: &path_params,
         };
-        // Two paths of one operation differ in what they name, and otherwise in their methods.
+        // Operation ids must be unique, so further routes get a suffix.
         let id = match operation.routes.first() {
             Some(first) if first.path != route.path => {
                 format!(
@@ -131,7 +128,7 @@ impl Schemas {
             }
             let fields = operation.request.fields.iter();
             let in_query = fields.filter(|field| !outside.contains(&field.name));
-            // Items are separated by commas.
+            // Lists are comma-separated.
             parameters.extend(in_query.map(|field| {
                 json!({"name": field.name, "in": "query", "schema": self.value(field, direction), "explode": false})
             }));
@@ -180,7 +177,7 @@ impl Schemas {
         responses
     }
 
-    /// Returns the schema of a message, or a reference to it.
+    /// Returns an inline schema or a `$ref`.
     fn message(&mut self, of: &'static Message, direction: Direction) -> Value {
         if !direction.is_shared(of) {
             return self.properties(of, direction);
@@ -202,7 +199,7 @@ impl Schemas {
                 (Direction::Request { path_params }, _) if path_params.iter().any(is_named) => {
                     continue;
                 }
-                // Nothing can be done to a lease that is not fully named.
+                // A lease must be fully identified.
                 (Direction::Request { .. }, _) => field.within.is_some() && !is_leased,
                 (Direction::Response, Kind::Bytes { .. }) => false,
                 (Direction::Response, Kind::Name(_)) => {
@@ -283,7 +280,6 @@ fn describe(direction: &mut Value, about: &str) {
     }
 }
 
-/// Returns the fields that a path names.
 fn path_param_names(path: &str) -> impl Iterator<Item = &str> {
     let opened = path.split('{').skip(1);
     opened.filter_map(|rest| rest.split_once('}').map(|(name, _)| name))

@@ -10,7 +10,7 @@ use crate::error::{ACCEPT_ENCODING_KEY, DOMAIN, Problem};
 use crate::json::JsonMessage;
 use crate::protocol;
 
-/// Facts that are headers of HTTP, too.
+/// Metadata that is also sent as a header.
 const IN_HEADERS: [(&str, HeaderName); 2] =
     [("allow", ALLOW), (ACCEPT_ENCODING_KEY, ACCEPT_ENCODING)];
 
@@ -49,7 +49,7 @@ impl IntoResponse for Problem {
             headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
         if let Some(retry_after_ms) = self.retry_after_ms {
-            // The header counts whole seconds, and 0 would make all clients retry at once.
+            // The header is in seconds, and 0 would make all clients retry at once.
             headers.insert(RETRY_AFTER, retry_after_ms.div_ceil(1_000).max(1).into());
         }
         response

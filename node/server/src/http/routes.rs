@@ -1,6 +1,7 @@
-//! Finds the operation for a method and a path. In a POST, a verb follows the last `:`; elsewhere each `:`
-//! belongs to a name. A name at the end of a path may hold `/`, escaped or not, because some proxies take the
-//! escape away.
+//! Matches a method and path to an operation.
+//!
+//! In a POST, the last `:` starts a custom verb; any other `:` is part of a name. A trailing id or key may contain `/`,
+//! escaped or not, because some proxies unescape it.
 
 use http::Method;
 use percent_encoding::percent_decode_str;
@@ -8,7 +9,6 @@ use percent_encoding::percent_decode_str;
 use crate::error::{ApiResult, Problem, Reason};
 use crate::handlers::operations::{self, Operation, Route};
 
-/// An operation with what its path names.
 pub struct RouteMatch {
     pub operation: &'static Operation,
     pub route: &'static Route,
@@ -19,7 +19,7 @@ pub fn route(method: &Method, path: &str) -> ApiResult<RouteMatch> {
     let (whole, with_verb) = ((path, None), split_verb(path));
     let forms = match *method == Method::POST {
         true => &[with_verb][..],
-        // A name may hold a colon, so the whole path comes first. A few verbs are served to GET, too.
+        // A name may contain a colon, so try the whole path first. A few verbs also accept GET.
         false => &[whole, with_verb],
     };
     let mut methods = Vec::new();
@@ -48,12 +48,11 @@ pub fn route(method: &Method, path: &str) -> ApiResult<RouteMatch> {
     }
 }
 
-/// HEAD is served like GET, without the body.
+/// HEAD matches GET routes.
 pub fn method_matches(method: &Method, expected: &Method) -> bool {
     method == expected || (*method == Method::HEAD && *expected == Method::GET)
 }
 
-/// Returns the error for a path that serves other methods only.
 pub fn not_allowed(method: &Method, path: &str, methods: &[&Method]) -> Problem {
     let mut allowed: Vec<&str> = methods.iter().map(|method| method.as_str()).collect();
     if methods.contains(&&Method::GET) {
@@ -71,8 +70,7 @@ fn routes() -> impl Iterator<Item = (&'static Operation, &'static Route)> {
         .flat_map(|operation| operation.routes.iter().map(move |route| (operation, route)))
 }
 
-/// Splits a path into what is before its verb, and the verb. The colon before the verb may be escaped. A colon
-/// in an earlier segment is none of a verb.
+/// Splits off the verb. Its colon may be escaped, and must be in the last segment.
 fn split_verb(path: &str) -> (&str, Option<&str>) {
     let colons = [":", "%3A", "%3a"].into_iter();
     let last = colons.filter_map(|colon| Some((path.rfind(colon)?, colon.len())));
@@ -82,7 +80,7 @@ fn split_verb(path: &str) -> (&str, Option<&str>) {
     }
 }
 
-/// Returns the names in a path, still escaped, if it has the form of `pattern`.
+/// Returns the path parameters, still escaped, if the path matches `pattern`.
 fn match_path<'a>(
     pattern: &'static str,
     resource: &'a str,
@@ -94,7 +92,7 @@ fn match_path<'a>(
         return None;
     }
     let mut params = Vec::new();
-    // The last segment takes the rest, which only the id of a task and the key of a record may have.
+    // The last segment takes the rest of the path, but only a task id or record key may contain `/`.
     for (expected, found) in pattern.split('/').zip(resource.splitn(segments, '/')) {
         match expected
             .strip_prefix('{')
@@ -113,8 +111,7 @@ fn is_literal(expected: &str, found: &str) -> bool {
     found == expected || percent_decode_str(found).eq(expected.bytes())
 }
 
-/// Reads one name of a path. An empty one mostly comes from a script whose variable is not set. In a request, it would
-/// stand for everything that has such a name.
+/// An empty parameter usually comes from an unset shell variable. It is rejected, because it could act as a wildcard.
 fn decode((name, escaped): (&'static str, &str)) -> ApiResult<(&'static str, String)> {
     match percent_decode_str(escaped).decode_utf8() {
         Ok(text) if text.is_empty() => Err(Problem::field(name, "must not be empty in the path")),
@@ -130,7 +127,7 @@ fn decode((name, escaped): (&'static str, &str)) -> ApiResult<(&'static str, Str
 mod tests {
     use super::*;
 
-    /// Describes what serves a path, or the error.
+    /// Describes the match or the error.
     fn found(method: Method, path: &str) -> String {
         match route(&method, path) {
             Ok(found) => {
@@ -340,7 +337,6 @@ mod tests {
         }
     }
 
-    /// Tries each route with each of its names left out.
     #[test]
     fn an_empty_path_parameter_is_rejected() {
         let mut tried = 0;

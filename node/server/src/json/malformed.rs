@@ -1,12 +1,12 @@
-//! Mends halves of surrogate pairs in a body, and words the error for a body that is no JSON.
+//! Repairs lone surrogates, and explains why a body is not valid JSON.
 
 use crate::error::Problem;
 
-/// Some editors, above all on Windows, put this before a text in UTF-8.
+/// Some editors, mostly on Windows, start UTF-8 files with it.
 pub const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// Replaces each escaped half of a surrogate pair by U+FFFD, or returns `None` if there is none. JavaScript
-/// writes such halves for a text that it has cut inside a character.
+/// Replaces escaped lone surrogates with U+FFFD, or returns `None` if there are none. JavaScript produces them when it
+/// truncates a string inside a character.
 pub fn replace_lone_surrogates(json: &[u8]) -> Option<Vec<u8>> {
     let mut repaired = None;
     let mut at = 0;
@@ -26,15 +26,15 @@ pub fn replace_lone_surrogates(json: &[u8]) -> Option<Vec<u8>> {
     repaired
 }
 
-/// Returns the UTF-16 code unit of an escape.
+/// Returns the UTF-16 code unit of the `\u` escape at `at`.
 fn unit(json: &[u8], at: usize) -> Option<u16> {
     let digits = json.get(at..at + 6)?.strip_prefix(b"\\u")?;
     u16::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
 }
 
-/// Returns the error for a body. `path` leads to the member at fault.
+/// `path` locates the offending field.
 pub fn problem(path: &str, error: &serde_json::Error, json: &[u8]) -> Problem {
-    // A "?" in the path stands for a name that was cut short.
+    // "?" in the path stands for a key that could not be parsed.
     let is_known = path != "." && !path.contains('?');
     let field = if is_known { path } else { "body" };
     let cause = match error.is_data() {
@@ -45,7 +45,7 @@ pub fn problem(path: &str, error: &serde_json::Error, json: &[u8]) -> Problem {
     Problem::field(field, format!("is malformed: {error}{cause}"))
 }
 
-/// Returns the likely cause of an error in the grammar. The parser names a trailing comma itself.
+/// Guesses the cause of a syntax error. The parser already explains trailing commas.
 fn cause(json: &[u8], line: usize, column: usize) -> Option<&'static str> {
     let marks: [&[u8]; 3] = [b"\xff\xfe", b"\xfe\xff", b"\0"];
     if marks.iter().any(|mark| json.starts_with(mark)) || json.get(1) == Some(&0) {
@@ -54,7 +54,7 @@ fn cause(json: &[u8], line: usize, column: usize) -> Option<&'static str> {
     let line = json
         .split(|byte| *byte == b'\n')
         .nth(line.checked_sub(1)?)?;
-    // The parser stops at the byte at fault or behind it.
+    // The parser stops at or just after the offending byte.
     let rest = &line[column.saturating_sub(1).min(line.len())..];
     match rest.first()? {
         b'/' | b'#' => Some("JSON does not allow comments"),

@@ -1,6 +1,5 @@
-//! JSON of requests and answers. A body becomes the same bytes that a client of gRPC would have sent, and an
-//! answer is written from the bytes that such a client would get. So what both protocols mean is decided
-//! once.
+//! Transcodes between JSON and encoded protobuf. Handlers see the same bytes whether a request came over HTTP or gRPC,
+//! so both protocols have the same semantics.
 
 mod malformed;
 mod read;
@@ -18,8 +17,7 @@ use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visi
 
 use limits::JSON_DEPTH_MAX;
 
-/// Checks plain JSON more strictly than its grammar does, so that no answer that holds it is unreadable to
-/// some clients: nesting, size of numbers, and half surrogate pairs.
+/// Rejects valid JSON that some clients cannot parse: deep nesting, out-of-range numbers and lone surrogates.
 fn check_portable(text: &str) -> serde_json::Result<()> {
     let mut json = serde_json::Deserializer::from_str(text);
     AnyValue {
@@ -29,7 +27,7 @@ fn check_portable(text: &str) -> serde_json::Result<()> {
     json.end()
 }
 
-/// Any value, nested at most `depth` times.
+/// Accepts any value that is nested at most `depth` levels.
 #[derive(Clone, Copy)]
 struct AnyValue {
     depth: usize,
@@ -109,7 +107,7 @@ mod tests {
     use crate::error::ApiResult;
     use crate::protocol::{Field, Kind, Message};
 
-    /// A message with numbers that have a sign, in each kind of field.
+    /// Has signed integers as singular, optional and repeated fields.
     #[derive(Clone, PartialEq, prost::Message)]
     struct Sample {
         #[prost(sint64, tag = "1")]
@@ -133,7 +131,7 @@ mod tests {
         bounds: &[],
     };
 
-    /// No single message of the protocol has all these fields.
+    /// No message of the protocol has all three.
     static SAMPLE: Message = Message {
         name: "Sample",
         about: "",

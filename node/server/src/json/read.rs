@@ -1,9 +1,7 @@
-//! Reads the JSON form of a message, and the parameters of a path and a query, which are members of the same
-//! message.
+//! Encodes a JSON body, path parameters and query parameters as one protobuf message.
 //!
-//! JSON is read as protobuf's own mapping does: `null` is an absent field, a number may be text or `3.0`, and
-//! both names of a field are known. Unknown members are refused, so that a misspelt one is not silently
-//! ignored.
+//! As in the canonical protobuf mapping, `null` means absent, a number may be a string or `3.0`, and both spellings of
+//! a field name are accepted. Unknown fields are rejected, so that a typo is not silently ignored.
 
 use std::fmt;
 
@@ -20,12 +18,10 @@ use crate::error::{ApiResult, Problem};
 use crate::protocol::{self, Field, Kind, Message};
 use limits::BATCH_ITEMS_MAX;
 
-/// The fields that the path names, with their values. Each message that has such a field gets the value, and
-/// a body must not name the field.
+/// The fields set by the path. Every nested message with such a field gets the value, and the body must not set it.
 pub type PathParams = [(&'static str, String)];
 
-/// Reads a body. It holds the message `of`, or only its field `body` if there is one. An empty body is an
-/// empty object.
+/// The JSON is the whole message, or only its field `body` if that is set. An empty body counts as `{}`.
 pub fn read(
     schema: &'static Message,
     body: Option<&'static str>,
@@ -50,7 +46,7 @@ pub fn read(
     Ok(out)
 }
 
-/// Reads a message of which the body is one field, byte by byte. All others are in the path and in the query.
+/// Uses the raw body as the value of `field`. The other fields come from the path and query.
 pub fn read_raw(
     schema: &'static Message,
     field: &'static Field,
@@ -73,7 +69,7 @@ pub fn read_raw(
     Ok(out)
 }
 
-/// Reads a message whose fields are in the path and in the query. A flag without a value is set.
+/// Reads a message from the path and query. A boolean without a value is true.
 pub fn read_parameters(
     schema: &'static Message,
     params: &PathParams,
@@ -114,7 +110,7 @@ fn put_params(schema: &Message, params: &PathParams, out: &mut Vec<u8>) {
     }
 }
 
-/// Parses an object. One that fails is parsed again if it has halves of surrogate pairs to mend.
+/// Parses an object, and retries with lone surrogates replaced if that fails.
 fn object(schema: &'static Message, params: &PathParams, json: &[u8]) -> ApiResult<Vec<u8>> {
     parse(schema, params, json).or_else(|problem| {
         parse(
@@ -214,7 +210,7 @@ fn names_of(schema: &Message) -> String {
 #[derive(Clone, Copy)]
 enum Key {
     Field(&'static Field),
-    /// Plain JSON instead of the field's bytes.
+    /// The plain JSON alternative of a bytes field.
     Plain(&'static Field),
     Unknown,
 }
@@ -239,8 +235,8 @@ impl Visitor<'_> for KeyOf<'_> {
         f.write_str(&names_of(self.schema))
     }
 
-    /// An error here is about the member. One of several choices is not a member but missing, so the caller
-    /// says so.
+    /// An error returned here is attributed to this key. An unknown `oneof` case is an error of the enclosing message,
+    /// so the caller reports it.
     fn visit_str<E: Error>(self, name: &str) -> Result<Key, E> {
         if let Some(field) = self.schema.field(name) {
             return match is_in_path(self.params, field) {
@@ -259,7 +255,7 @@ impl Visitor<'_> for KeyOf<'_> {
     }
 }
 
-/// Reads any value as the bytes of a field, just as it is written, and returns whether there is one.
+/// Copies any JSON value verbatim into a bytes field. Yields `false` for `null`.
 struct Plain<'a> {
     field: &'static Field,
     out: &'a mut Vec<u8>,
@@ -273,7 +269,7 @@ impl<'de> DeserializeSeed<'de> for Plain<'_> {
             return Ok(false);
         };
         if let Err(error) = check_portable(json.get()) {
-            // The place in the error is one in this value alone.
+            // Drop the position, which is relative to this value.
             let text = error.to_string();
             let (text, _) = text.split_once(" at line ").unwrap_or((&text, ""));
             return Err(D::Error::custom(text));
@@ -284,7 +280,7 @@ impl<'de> DeserializeSeed<'de> for Plain<'_> {
     }
 }
 
-/// Reads the value of a member and returns whether there is one.
+/// Reads a field value. Yields `false` for `null`.
 struct Optional<'a>(Item<'a>);
 
 impl<'de> DeserializeSeed<'de> for Optional<'_> {
@@ -316,7 +312,7 @@ impl<'de> Visitor<'de> for Optional<'_> {
     }
 }
 
-/// One value of a field. As a visitor, all values of a list.
+/// As a seed, reads one value of a field. As a visitor, reads a list.
 struct Item<'a> {
     field: &'static Field,
     params: &'a PathParams,
@@ -350,8 +346,8 @@ impl<'de> Visitor<'de> for Item<'_> {
         f.write_str("an array")
     }
 
-    /// Keeps one item more than a request may have, which is enough to refuse it: an item of a few bytes can
-    /// take a hundred bytes in memory.
+    /// Keeps one item over the limit, which is enough to reject the request. An item of a few bytes can take a hundred
+    /// once decoded.
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
         let Item { field, params, out } = self;
         for _ in 0..=BATCH_ITEMS_MAX {

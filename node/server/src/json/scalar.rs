@@ -1,4 +1,4 @@
-//! Reads values that are no messages, in every form that protobuf's mapping knows.
+//! Reads scalar values in every form that the protobuf JSON mapping accepts.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use serde::de::{Error, Unexpected, Visitor};
 use super::wire::{self, Value};
 use crate::protocol::{Field, Kind};
 
-/// The largest number up to which JSON with a decimal point is exact.
+/// 2^53. Above it, an `f64` cannot represent every integer.
 const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
 
 const PADDING: GeneralPurposeConfig =
@@ -18,7 +18,6 @@ const PADDING: GeneralPurposeConfig =
 const STANDARD: GeneralPurpose = GeneralPurpose::new(&base64::alphabet::STANDARD, PADDING);
 const URL_SAFE: GeneralPurpose = GeneralPurpose::new(&base64::alphabet::URL_SAFE, PADDING);
 
-/// A value that is no message.
 pub struct Scalar<'a> {
     pub field: &'static Field,
     pub out: &'a mut Vec<u8>,

@@ -1,5 +1,4 @@
-//! Fields as protobuf puts them on the wire. The protocol has only numbers, bytes, and messages, which are
-//! bytes.
+//! The protobuf wire format. The protocol uses only varints and length-delimited fields.
 
 use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
 
@@ -11,17 +10,14 @@ pub enum Value<'a> {
     Bytes(&'a [u8]),
 }
 
-/// Converts a number to the form in which small numbers are short, whatever their sign.
 pub fn zigzag(number: i64) -> u64 {
     ((number << 1) ^ (number >> 63)) as u64
 }
 
-/// Reverses `zigzag`.
 pub fn signed(zigzag: u64) -> i64 {
     (zigzag >> 1) as i64 ^ -((zigzag & 1) as i64)
 }
 
-/// Appends a field.
 fn put(number: u32, value: Value, out: &mut Vec<u8>) {
     match value {
         Value::Number(value) => {
@@ -37,7 +33,8 @@ fn put(number: u32, value: Value, out: &mut Vec<u8>) {
 }
 
 impl Field {
-    /// Appends a value. Members of a lease are put into one each, which decoding joins.
+    /// Appends a value. A flattened lease field gets a `lease` message of its own, which decoders merge with the
+    /// others.
     pub fn put(&self, value: Value, out: &mut Vec<u8>) {
         let Some(outer) = self.within else {
             return put(self.number, value, out);
@@ -48,7 +45,7 @@ impl Field {
     }
 }
 
-/// Returns the values of a field, in order. A malformed message ends early.
+/// Returns the values of a field in order, stopping at malformed input.
 pub fn values(message: &[u8], number: u32) -> impl Iterator<Item = Value<'_>> {
     fields(message).filter_map(move |(found, value)| (found == number).then_some(value))
 }
@@ -57,7 +54,7 @@ pub fn has(message: &[u8], number: u32) -> bool {
     values(message, number).next().is_some()
 }
 
-/// Returns the bytes of a field, which are empty in a message without it.
+/// Empty if the field is absent.
 pub fn last_bytes(message: &[u8], number: u32) -> &[u8] {
     match values(message, number).last() {
         Some(Value::Bytes(bytes)) => bytes,
@@ -65,7 +62,7 @@ pub fn last_bytes(message: &[u8], number: u32) -> &[u8] {
     }
 }
 
-/// Returns the value of a field that holds a number. A message without the field has the default, 0.
+/// 0 if the field is absent.
 pub fn last_number(message: &[u8], number: u32) -> u64 {
     match values(message, number).last() {
         Some(Value::Number(value)) => value,
@@ -73,7 +70,6 @@ pub fn last_number(message: &[u8], number: u32) -> u64 {
     }
 }
 
-/// Returns the numbers and values of all fields, in order.
 pub fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, Value<'_>)> {
     std::iter::from_fn(move || {
         let (number, wire_type) = decode_key(&mut message).ok()?;

@@ -1,4 +1,4 @@
-//! Writes messages as JSON. Fields that have a default are always there, so that no reader has to know it.
+//! Writes encoded protobuf messages as JSON. Default values are included, so that clients need not know them.
 
 use base64::display::Base64Display;
 use base64::engine::general_purpose::STANDARD;
@@ -11,12 +11,12 @@ use super::check_portable;
 use super::wire::{self, Value, last_bytes, values};
 use crate::protocol::{self, Field, Kind, Message};
 
-/// A message as JSON.
+/// Serializes an encoded message as JSON.
 #[derive(Clone, Copy)]
 pub struct JsonMessage<'a> {
     of: &'static Message,
     encoded: &'a [u8],
-    /// Whether the message has its fields of bytes. A task has them in the FULL view alone.
+    /// Whether to include bytes fields. A task has them only in the FULL view.
     with_bytes: bool,
 }
 
@@ -37,7 +37,7 @@ impl<'a> JsonMessage<'a> {
         values(outer, field.number)
     }
 
-    /// Returns the bytes of a field as plain JSON if they are JSON, and the message does not say otherwise.
+    /// Returns the bytes as plain JSON if they are portable JSON and the content type, if any, agrees.
     fn plain(self, bytes: &'a [u8]) -> Option<&'a RawValue> {
         let is_json = self.of.field("content_type").is_none_or(|field| {
             std::str::from_utf8(last_bytes(self.encoded, field.number)).is_ok_and(is_json)
@@ -74,7 +74,7 @@ impl Serialize for JsonMessage<'_> {
                     object.serialize_entry(plain, json)?;
                 }
             }
-            // The value 0 of an enum stands for none, and the wire leaves it out.
+            // An enum's zero value means unspecified, so it is omitted.
             let has_default = !field.is_optional && !matches!(field.kind, Kind::Name(_));
             if value.is_some() || has_default {
                 object.serialize_entry(field.name, &Item { of, field, value })?;
@@ -84,7 +84,6 @@ impl Serialize for JsonMessage<'_> {
     }
 }
 
-/// The values of a list.
 struct Items<'a> {
     of: JsonMessage<'a>,
     field: &'static Field,
@@ -99,7 +98,7 @@ impl Serialize for Items<'_> {
             Kind::Text | Kind::Bytes { .. } | Kind::Message(_) => {
                 serializer.collect_seq(values.map(Some).map(item))
             }
-            // Several numbers share one field on the wire.
+            // Repeated numbers are packed.
             _ => serializer.collect_seq(values.flat_map(numbers).map(Some).map(item)),
         }
     }
@@ -114,7 +113,7 @@ fn numbers(value: Value<'_>) -> impl Iterator<Item = Value<'_>> {
     one.into_iter().chain(packed)
 }
 
-/// One value of a field. Without a value, the field has its default.
+/// One value of a field. `None` is the default.
 struct Item<'a> {
     of: JsonMessage<'a>,
     field: &'static Field,
@@ -172,7 +171,7 @@ mod tests {
             "page_size": 7, "page_token": "", "labels": [],
         });
         assert_eq!(to_json("ListRequest", list.encode_to_vec()), expected);
-        // The lease on a record has ended, which has no state.
+        // Releasing a record lease returns no task state.
         let released = v1::SettleResponse {
             revision: 7,
             ..Default::default()

@@ -1,6 +1,5 @@
-//! Limits answers that their callers have not read yet: how much memory those of one connection, and all
-//! together, may take, and how long a connection may read nothing. Without these limits, a client that asks
-//! and never reads would have all its answers kept in memory, and it may send a thousand requests at a time.
+//! Backpressure for clients that do not read their responses. Limits the memory of unread responses per connection and
+//! in total. Otherwise a client could pipeline a thousand requests and make the member buffer every response.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -17,21 +16,19 @@ use super::connection::ConnectionState;
 use crate::error::{ApiResult, Problem, Reason};
 use limits::{UNREAD_BYTES_MAX, UNREAD_CONNECTION_BYTES_MAX};
 
-/// A connection that reads nothing of its answers for this long is closed.
+/// A connection that reads nothing of its pending responses for this long is closed.
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// An answer is sent in pieces of this size. Each piece that is sent shows that the connection still reads.
+/// Responses are sent in chunks, so that progress is visible.
 pub const CHUNK_BYTES: usize = 64 << 10;
-/// An answer up to this size is always sent, because only the answer tells the caller that a change was made.
+/// A response up to this size is always sent, because it may be the client's only proof that a write was applied.
 const SMALL_BYTES: usize = 16 << 10;
-/// Retry advice, in milliseconds. Other answers may be read by then.
 const RETRY_MS: u64 = 1_000;
 
-/// Bytes of all unread answers of one port.
+/// The bytes of all unread responses on a port.
 #[derive(Clone, Default)]
 pub struct ResponseBudget(Arc<AtomicUsize>);
 
-/// The memory that one answer takes. Its pieces share one buffer, which is freed when the last of them is
-/// sent or dropped.
+/// One response's share of the budget. Its chunks share a buffer, so it is released with the last chunk.
 pub struct ResponsePermit {
     bytes: usize,
     all: ResponseBudget,
@@ -44,7 +41,7 @@ impl ResponsePermit {
             && connection.unread_bytes.load(Ordering::Relaxed) < UNREAD_CONNECTION_BYTES_MAX
     }
 
-    /// Returns `None` if the limits leave no room for `bytes`.
+    /// Returns `None` if `bytes` would exceed a limit.
     fn take(
         bytes: usize,
         all: &ResponseBudget,
@@ -61,7 +58,7 @@ impl ResponsePermit {
         (fits || bytes <= SMALL_BYTES).then_some(permit)
     }
 
-    /// Adds the memory of another answer of the same connection, which is sent together with this one.
+    /// Merges the permit of another response on the same connection.
     pub fn join(&mut self, mut other: ResponsePermit) {
         self.bytes += std::mem::take(&mut other.bytes);
     }
@@ -93,7 +90,6 @@ impl Drop for Chunk {
     }
 }
 
-/// An answer on its way out.
 pub struct ResponseBody {
     rest: Bytes,
     permit: Arc<ResponsePermit>,
@@ -109,7 +105,6 @@ impl ResponseBody {
         }
     }
 
-    /// Returns the next piece, or none after the last one.
     pub fn chunk(&mut self) -> Option<Bytes> {
         if self.rest.is_empty() {
             return None;
@@ -141,7 +136,7 @@ impl http_body::Body for ResponseBody {
 
     fn size_hint(&self) -> SizeHint {
         match self.trailers {
-            // An answer of gRPC announces no length.
+            // gRPC responses have no `Content-Length`.
             Some(_) => SizeHint::default(),
             None => SizeHint::with_exact(self.rest.len() as u64),
         }
@@ -149,8 +144,8 @@ impl http_body::Body for ResponseBody {
 }
 
 impl ResponseBudget {
-    /// Refuses a request that may have a long answer while there is no room for one. Requests that are about one
-    /// task are always served, so that a client that reads no answers cannot keep others from settling.
+    /// Rejects a request while the budget is exhausted, unless its response is small. So a client that never reads
+    /// cannot keep others from settling tasks.
     pub fn admit(&self, has_small_response: bool, connection: &ConnectionState) -> ApiResult<()> {
         match has_small_response || ResponsePermit::is_available(self, connection) {
             true => Ok(()),
@@ -158,8 +153,8 @@ impl ResponseBudget {
         }
     }
 
-    /// Takes room for an answer. If there is none, the answer has to be dropped. If the request made a change, the
-    /// caller is then told that the outcome is unknown, and gets the same answer when it sends the same ids again.
+    /// Reserves memory for a response, which must be dropped on failure. For a write the error is `OUTCOME_UNKNOWN`,
+    /// and a retry with the same ids returns the original result.
     pub fn take(
         &self,
         bytes: usize,
@@ -200,12 +195,12 @@ mod tests {
         connection.response_queued.notify_one();
         let mut stalled = Box::pin(connection.stalled(Duration::ZERO));
         assert!(futures::poll!(&mut stalled).is_pending());
-        // This piece is sent while the connection is watched.
+        // Sending a chunk counts as progress.
         drop(response.chunk());
         tokio::time::sleep(Duration::from_millis(2)).await;
         assert!(futures::poll!(&mut stalled).is_pending());
         stalled.await;
-        // The pieces share one buffer, so a piece that was sent frees nothing.
+        // The chunks share one buffer, so sending one frees nothing.
         assert_eq!(all.0.load(Ordering::Relaxed), 2 * CHUNK_BYTES);
         drop(response);
         assert_eq!(all.0.load(Ordering::Relaxed), 0);

@@ -1,5 +1,4 @@
-//! Limits the memory of all requests together, from their first byte until they are answered. So neither one
-//! client nor many can use up a member's memory.
+//! Reads request bodies, and limits the total memory of requests from their first byte until their response.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -16,10 +15,9 @@ use tokio::sync::Semaphore;
 use crate::error::{ApiResult, Problem, Reason};
 use limits::{CALL_MS_MAX, REQUEST_BYTES_MAX, REQUESTS_BYTES_MAX};
 
-/// Retry advice, in milliseconds. Other requests may be answered by then.
 const RETRY_MS: u64 = 1_000;
 
-/// The memory that the requests of one port may take.
+/// The memory available to all requests on a port.
 #[derive(Clone)]
 pub struct RequestBudget(Arc<Semaphore>);
 
@@ -29,7 +27,7 @@ impl Default for RequestBudget {
     }
 }
 
-/// The part of that memory that one request has taken.
+/// One request's share of the budget, released on drop.
 pub struct RequestPermit {
     available: Arc<Semaphore>,
     bytes: AtomicUsize,
@@ -37,7 +35,7 @@ pub struct RequestPermit {
 }
 
 impl RequestPermit {
-    /// Returns an error if there was no room for all bytes of the request.
+    /// Fails if the budget ran out while the request was read.
     pub fn check(&self) -> ApiResult<()> {
         if !self.is_exhausted.load(Ordering::Relaxed) {
             return Ok(());
@@ -111,14 +109,14 @@ impl RequestBudget {
         }
     }
 
-    /// Takes room for a request that has arrived.
+    /// Reserves memory for a request that has fully arrived.
     pub fn hold(&self, bytes: usize) -> ApiResult<RequestPermit> {
         let permit = self.empty_permit();
         permit.take(bytes);
         permit.check().map(|()| permit)
     }
 
-    /// Takes room for each piece of a body as it arrives. A piece without room makes the body fail.
+    /// Reserves memory for each chunk as it arrives. The body fails if the budget runs out.
     pub fn count(&self, body: Body) -> (Body, Arc<RequestPermit>) {
         let permit = Arc::new(self.empty_permit());
         let metered = MeteredBody {
@@ -129,11 +127,11 @@ impl RequestBudget {
     }
 }
 
-/// Reads a whole body, which errors call `name`.
+/// `name` is the field name for errors.
 pub async fn read_body(name: &str, bytes_max: usize, body: Body) -> ApiResult<Bytes> {
     let too_large =
         || Problem::too_large(name, format!("must be at most {REQUEST_BYTES_MAX} bytes"));
-    // A body whose announced length is too large is not read at all.
+    // Reject an oversized `Content-Length` without reading the body.
     if body.size_hint().lower() > bytes_max as u64 {
         return Err(too_large());
     }

@@ -1,5 +1,4 @@
-//! A stream that sends in one piece what is written to it in several. HTTP/2 would otherwise send the end of each longer
-//! answer by itself.
+//! Write coalescing. Without it, HTTP/2 sends the tail of each larger response in a separate packet.
 
 use std::io;
 use std::pin::Pin;
@@ -11,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::preface::PrefaceTimeout;
 
-/// The most bytes that wait to be sent. A longer write is sent at once.
+/// Larger writes bypass the buffer.
 const BUFFER_BYTES_MAX: usize = 16 << 10;
 
 /// Clones share the stream.
@@ -20,7 +19,7 @@ pub struct Coalescing<S>(Arc<Mutex<Inner<S>>>);
 struct Inner<S> {
     reader: PrefaceTimeout<S>,
     buffer: BytesMut,
-    /// Whether the stream itself may hold back what it was given.
+    /// Whether the inner stream may have buffered data.
     is_unflushed: bool,
 }
 
@@ -39,7 +38,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Coalescing<S> {
         })))
     }
 
-    /// Sends what was written since the last time.
+    /// Writes and flushes the buffer.
     pub fn poll_send(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut inner = self.lock();
         ready!(inner.poll_drain(cx))?;
@@ -68,7 +67,7 @@ impl<S: AsyncWrite + Unpin> Inner<S> {
             }
             self.buffer.advance(written);
         }
-        // A connection at rest keeps no buffer.
+        // Idle connections keep no buffer.
         self.buffer = BytesMut::new();
         Poll::Ready(Ok(()))
     }
@@ -117,7 +116,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Coalescing<S> {
         self.lock().reader.stream.is_write_vectored()
     }
 
-    /// Leaves the bytes for `poll_send`.
+    /// Does nothing: `poll_send` flushes.
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
     }

@@ -1,7 +1,7 @@
-//! The state that the requests of one connection share, and the task that runs them.
+//! Per-connection state, and the task that drives a connection.
 //!
-//! A connection of HTTP/2 and the work for its requests are parts of one task. Each hand-over to another task would
-//! cost about as much as the work itself. The output of each round leaves in one write.
+//! An HTTP/2 connection and its requests run in one task, because a handoff to another task costs about as much as a
+//! request. The output of each poll is sent in one write.
 
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
@@ -24,22 +24,22 @@ use limits::{STREAM_CALLS_MAX, STREAMS_MAX};
 
 type Work = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// The state that the requests of one connection share. Each request carries a reference to it.
+/// Shared by the requests of a connection, through their extensions.
 #[derive(Default)]
 pub struct ConnectionState {
-    /// Bytes of answers that the caller has not read yet.
+    /// Response bytes that the client has not read yet.
     pub unread_bytes: AtomicUsize,
-    /// Counts pieces of answers that were sent or dropped.
+    /// Includes chunks that were dropped unsent.
     pub chunks_sent: AtomicU64,
     pub response_queued: Notify,
-    /// The common name in the caller's certificate, if it has shown one.
+    /// The common name of the client certificate.
     pub certificate: OnceLock<String>,
-    /// Cancelled once the port takes no more requests.
+    /// Cancelled when the port shuts down.
     pub stop: CancellationToken,
-    /// Streams of calls, and their calls whose answers have not left yet.
+    /// Open call streams, and their calls whose responses are not sent yet.
     streams: AtomicUsize,
     calls: AtomicUsize,
-    /// Takes work for the connection's own task. `None` if there is no such task, as in tests without a socket.
+    /// Sends work to the connection's task. `None` in tests without a socket.
     local: Option<mpsc::UnboundedSender<Work>>,
 }
 
@@ -49,22 +49,21 @@ impl ConnectionState {
         connection.cloned().unwrap_or_default()
     }
 
-    /// Runs work until it ends or the connection does.
+    /// Runs `work` until it finishes or the connection closes.
     pub fn run(&self, work: impl Future<Output = ()> + Send + 'static) {
         match &self.local {
-            // The receiver is gone if the connection has ended, and then nobody needs the work.
+            // If the connection has closed, the work is no longer needed.
             Some(local) => drop(local.send(Box::pin(work))),
             None => drop(tokio::spawn(work)),
         }
     }
 
-    /// Counts another stream of calls until the share is dropped. Returns `None` if the connection has too many.
+    /// Returns `None` if the connection is at its limit of call streams.
     pub fn begin_stream(self: &Arc<Self>) -> Option<Slot> {
         self.slot(|connection| &connection.streams, STREAMS_MAX)
     }
 
-    /// Counts another call on a stream until the share is dropped. Returns `None` if too many calls of the connection
-    /// are under way.
+    /// Returns `None` if the connection is at its limit of calls in flight.
     pub fn begin_call(self: &Arc<Self>) -> Option<Slot> {
         self.slot(|connection| &connection.calls, STREAM_CALLS_MAX)
     }
@@ -82,14 +81,14 @@ impl ConnectionState {
         (before < max).then_some(slot)
     }
 
-    /// Returns once the connection has unread answers and has read nothing of them for `limit`.
+    /// Resolves when the client has unread responses and has read nothing for `limit`.
     pub async fn stalled(&self, limit: Duration) {
         loop {
             self.response_queued.notified().await;
             while self.unread_bytes.load(Ordering::Relaxed) > 0 {
                 let before = self.chunks_sent.load(Ordering::Relaxed);
                 tokio::time::sleep(limit).await;
-                // An answer that was dropped unread, because its caller gave up, is not waited for.
+                // The client may have cancelled its requests meanwhile.
                 let is_waiting = self.unread_bytes.load(Ordering::Relaxed) > 0;
                 if is_waiting && self.chunks_sent.load(Ordering::Relaxed) == before {
                     return;
@@ -99,7 +98,7 @@ impl ConnectionState {
     }
 }
 
-/// A place among the streams or the calls that a connection may have at a time, until it is dropped.
+/// Counts against the connection's limit of streams or calls until dropped.
 pub struct Slot {
     connection: Arc<ConnectionState>,
     counter: fn(&ConnectionState) -> &AtomicUsize,
@@ -111,16 +110,15 @@ impl Drop for Slot {
     }
 }
 
-/// Tells hyper where the work of a connection runs: in the connection's own task, or in a new one.
+/// Runs hyper's per-request futures in the connection's task, or spawns them.
 #[derive(Clone)]
 pub struct ConnectionExecutor {
     connection: Arc<ConnectionState>,
-    /// Whether the next work of hyper, which is for the newest request, belongs to the connection's own task.
     is_local: Arc<AtomicBool>,
 }
 
 impl ConnectionExecutor {
-    /// Tells where the work for a request belongs. hyper starts that work right after it has passed the request on.
+    /// Applies to the request that is being dispatched: hyper calls `execute` right after the service.
     pub fn run_next_locally(&self, is_local: bool) {
         self.is_local.store(is_local, Ordering::Relaxed);
     }
@@ -135,13 +133,11 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for ConnectionExecutor
     }
 }
 
-/// Work that has come to a connection's task.
 pub struct ConnectionTask {
     incoming: mpsc::UnboundedReceiver<Work>,
     running: FuturesUnordered<Work>,
 }
 
-/// Begins a connection, which ends its requests after `stop`.
 pub fn open(stop: CancellationToken) -> (Arc<ConnectionState>, ConnectionExecutor, ConnectionTask) {
     let (local, incoming) = mpsc::unbounded_channel();
     let connection = Arc::new(ConnectionState {
@@ -161,7 +157,7 @@ pub fn open(stop: CancellationToken) -> (Arc<ConnectionState>, ConnectionExecuto
 }
 
 impl ConnectionTask {
-    /// Runs a connection of hyper's that writes to `stream`, and all work that comes here.
+    /// Drives hyper's `connection`, which writes to `stream`, together with the work sent to this task.
     pub async fn run<S, C>(mut self, connection: C, stream: Coalescing<S>) -> C::Output
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -178,7 +174,7 @@ impl ConnectionTask {
                     break;
                 }
             }
-            // If the stream fails, the connection finds out when it reads.
+            // The connection sees a write error on its next read.
             let _ = stream.poll_send(cx);
             ended
         }))

@@ -1,5 +1,5 @@
-//! One port: accepts connections, with or without TLS, and serves HTTP/1.1 and HTTP/2 on each. Connections,
-//! handshakes, headers, streams and idle times are all bounded.
+//! The accept loop of a port. Serves HTTP/1.1 and HTTP/2, with or without TLS, and limits connections, handshakes,
+//! headers, streams and idle time.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -31,34 +31,32 @@ use crate::protocol;
 use limits::{CONNECTION_REQUESTS_MAX, REQUEST_HEADER_BYTES_MAX};
 use service::metrics::Gauge;
 
-/// Time-out of a TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time-out for a connection to show which version of HTTP it speaks.
+/// How long a client may take to reveal its HTTP version.
 const PREFACE_TIMEOUT: Duration = Duration::from_secs(20);
-/// Time-out for the headers of an HTTP/1 request. It also limits how long a connection may idle between two
-/// requests.
+/// For HTTP/1. Also the idle timeout between requests.
 const HEADERS_TIMEOUT: Duration = Duration::from_secs(75);
-/// Silence after which an HTTP/2 peer is pinged, and the time-out for its answer.
+/// HTTP/2 pings.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(10);
-/// With HTTP/2's default of 64 KiB, a payload of 1 MiB would stop sixteen times for a round trip each.
+/// With the default of 64 KiB, a 1 MiB payload would take sixteen round trips.
 const STREAM_WINDOW_BYTES: u32 = 2 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
 const FRAME_BYTES_MAX: u32 = 128 << 10;
 const SEND_BUFFER_BYTES: usize = 1 << 20;
-/// The read buffer of an HTTP/1 connection, which must also hold the headers.
+/// Must be large enough for the headers.
 const HTTP1_BUFFER_BYTES: usize = 64 << 10;
-/// Pause after a failed accept, which mostly means that there are no more file descriptors.
+/// `accept` mostly fails for lack of file descriptors, so an immediate retry would spin.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
-/// Returns the TLS configuration for one handshake, so that renewed certificates need no restart. Connections
-/// accepted with it end when the token is cancelled.
+/// Called for each handshake, so that renewed certificates need no restart. Cancelling the token closes the connections
+/// that were accepted with this configuration.
 pub type TlsProvider = Arc<dyn Fn() -> (Arc<ServerConfig>, CancellationToken) + Send + Sync>;
 
 #[derive(Clone)]
 pub enum Security {
     Tls(TlsProvider),
-    /// Plain TCP, for a laptop and for the health port.
+    /// For local development and the health port.
     Plain,
 }
 
@@ -66,17 +64,15 @@ pub enum Security {
 pub struct Settings {
     pub security: Security,
     pub connections_max: usize,
-    /// Whether a new connection closes the oldest one when `connections_max` is reached. Otherwise the new
-    /// one waits.
+    /// At `connections_max`, whether to close the oldest connection. Otherwise new ones wait.
     pub evict_oldest: bool,
-    /// The metric for open connections.
     pub connections: Gauge,
     pub connections_refused: Counter,
-    /// How long requests in flight may take to finish after `stop`.
+    /// How long in-flight requests may take to finish after `stop`.
     pub grace: Duration,
 }
 
-/// Serves until `stop` is cancelled. Then the requests in flight may finish, for `grace` at most.
+/// Serves until `stop` is cancelled, then drains in-flight requests for up to `grace`.
 pub async fn serve(
     listener: TcpListener,
     router: axum::Router,
@@ -95,7 +91,7 @@ pub async fn serve(
         {
             oldest.abort();
         }
-        // At the limit, further connections wait in the kernel's queue.
+        // At the limit, new connections wait in the listen backlog.
         let permit = tokio::select! {
             permit = permits.clone().acquire_owned() => permit.expect("the semaphore is never closed"),
             () = stop.cancelled() => break,
@@ -137,7 +133,7 @@ pub async fn serve(
     }
 }
 
-/// Counts one connection for as long as it lives.
+/// Increments a gauge until dropped.
 struct GaugeGuard(Gauge);
 
 impl GaugeGuard {
@@ -175,7 +171,7 @@ impl Connection {
                 let handshake = TlsAcceptor::from(config).accept(socket);
                 match tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await {
                     Ok(Ok(stream)) => {
-                        // Requests in flight are cut off, too, because their sender may no longer be trusted.
+                        // This also aborts in-flight requests, because their client may no longer be trusted.
                         let certificates = stream.get_ref().1.peer_certificates();
                         let name = certificates.and_then(|all| common_name(all.first()?));
                         trust.run_until_cancelled(self.http(stream, name)).await;
@@ -193,7 +189,7 @@ impl Connection {
         }
     }
 
-    /// Serves a connection. `certificate` is the common name in the client's certificate.
+    /// `certificate` is the common name of the client certificate.
     async fn http(
         self,
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -207,8 +203,8 @@ impl Connection {
         let (router, request_state) = (self.router, state.clone());
         let service = service_fn(move |mut request: Request<Incoming>| {
             let path = request.uri().path();
-            // Calls over gRPC do little work of their own. Requests with JSON or to the admin port could hold up the
-            // other requests of the connection.
+            // gRPC calls are cheap enough for the connection's own task. JSON and admin requests could block its other
+            // requests.
             let is_grpc = protocol::all_methods()
                 .iter()
                 .any(|method| method.path == path);
@@ -268,8 +264,7 @@ mod tests {
     const SHORT: Duration = Duration::from_millis(50);
     const LONG: Duration = Duration::from_secs(60);
 
-    /// Connects a client that sends `words` and no more. Returns whether the connection has ended `within`
-    /// that time.
+    /// Returns whether a connection that sends only `bytes` is closed within `within`.
     async fn closes(bytes: &[u8], limit: Duration, within: Duration) -> bool {
         let (mut client, server) = tokio::io::duplex(1 << 10);
         client.write_all(bytes).await.unwrap();

@@ -1,4 +1,4 @@
-//! The beginning of a connection: its peer has to show which version of HTTP it speaks.
+//! A timeout for HTTP version detection, which hyper does not limit.
 
 use std::io;
 use std::pin::Pin;
@@ -8,15 +8,12 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::time::Sleep;
 
-/// The preface that every HTTP/2 client sends first.
 pub const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// A stream that fails if its peer does not show in time which version of HTTP it speaks. The time limits of
-/// that version apply only from then on.
+/// Fails reads if the client does not reveal its HTTP version in time. After that, the timeouts of that version apply.
 pub struct PrefaceTimeout<S> {
     pub stream: S,
-    /// How many bytes of the HTTP/2 preface were read, and the time limit. `None` once the preface is
-    /// complete or something else has come.
+    /// The number of HTTP/2 preface bytes read, and the timer. `None` once the version is known.
     pending: Option<(usize, Pin<Box<Sleep>>)>,
 }
 

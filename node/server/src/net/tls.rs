@@ -1,6 +1,6 @@
-//! TLS of the client port: its certificate, and the CAs that sign the certificates of clients. Both are
-//! replaced when their files are renewed, independently of each other. Open connections stay, unless a CA was
-//! removed: then all are closed, and clients that are still trusted connect again.
+//! TLS for the client port. The server certificate and the client CAs are reloaded independently when their files
+//! change. Connections stay open unless a CA was removed: then all are closed, and clients that are still trusted
+//! reconnect.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -42,19 +42,18 @@ fn in_file<E: Error + Send + Sync + 'static>(path: &Path) -> impl Fn(E) -> TlsEr
 
 pub struct ClientTls {
     dir: PathBuf,
-    /// The CAs that sign the certificates of clients. Without this file everybody is served.
+    /// Without it, no client certificate is required.
     clients_ca_file: Option<PathBuf>,
     current: RwLock<Current>,
 }
 
-/// The files in use, and the configuration that was made from them.
 struct Current {
     pair: KeyPair,
     clients: ClientCas,
     config: Arc<ServerConfig>,
-    /// The settings for a store whose rules decide: a client may come without a certificate.
+    /// Used when the store has access rules, which make a client certificate optional.
     optional_auth_config: Arc<ServerConfig>,
-    /// Cancelled once the store has no rules any more, because then only a certificate protects it.
+    /// Cancelled when the access rules are removed, because a certificate is then required again.
     has_rules: CancellationToken,
 }
 
@@ -68,12 +67,11 @@ struct ClientCas {
     cas: Vec<CertificateDer<'static>>,
     verifier: Arc<dyn ClientCertVerifier>,
     optional_verifier: Arc<dyn ClientCertVerifier>,
-    /// Cancelled once a CA in `cas` is no longer trusted.
+    /// Cancelled when a CA in `cas` is removed.
     trust: CancellationToken,
 }
 
 impl ClientTls {
-    /// Loads the files. With a file of CAs, only clients with a certificate of one of them are served.
     pub fn load(dir: &Path, clients_ca_file: Option<&Path>) -> Result<ClientTls, TlsError> {
         let (pair, clients) = (KeyPair::read(dir)?, ClientCas::read(clients_ca_file)?);
         let [config, optional_auth_config] = pair.configs(&clients)?;
@@ -90,8 +88,7 @@ impl ClientTls {
         })
     }
 
-    /// Returns the configuration for the next handshake, and the token that ends the connections accepted
-    /// with it. If the store has rules, a certificate is only one way to show who calls.
+    /// Returns the configuration for the next handshake, and the token that closes the connections accepted with it.
     pub fn current(&self, has_rules: bool) -> (Arc<ServerConfig>, CancellationToken) {
         let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
         let ClientCas { cas, trust, .. } = &current.clients;
@@ -104,14 +101,14 @@ impl ClientTls {
         }
     }
 
-    /// Ends the connections that may have come without a certificate.
+    /// Closes the connections that were accepted while client certificates were optional.
     pub fn close_optional_auth_connections(&self) {
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
         std::mem::take(&mut current.has_rules).cancel();
     }
 
-    /// Takes renewed files into use. Instead of half-written or unusable files the old ones stay in use, and
-    /// the first error is returned.
+    /// Reloads the files. If one is invalid or half written, its previous content stays in use and the first error is
+    /// returned.
     pub fn reload(&self) -> Result<(), TlsError> {
         let (clients, pair) = (
             ClientCas::read(self.clients_ca_file.as_deref()),
@@ -191,7 +188,7 @@ impl ClientCas {
         let roots = Arc::new(roots);
         let builder =
             || WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
-        // The builder returns an error if there is no CA.
+        // Fails if there is no CA.
         let verifier = builder().build().map_err(in_file(file))?;
         let optional_verifier = builder().allow_unauthenticated().build();
         let optional_verifier = optional_verifier.map_err(in_file(file))?;
@@ -204,8 +201,6 @@ impl ClientCas {
     }
 }
 
-/// Returns the TLS configuration of the client port: its own certificate, and the verifier for those of
-/// clients.
 pub fn client_port_tls(
     cert_pem: &[u8],
     key_pem: &[u8],
@@ -223,7 +218,7 @@ pub fn client_port_tls(
         .with_single_cert(chain, key)?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     if has_client_auth {
-        // A resumed session would outlive the client certificate that it began with.
+        // A resumed session could outlive its client certificate.
         config.session_storage = Arc::new(NoServerSessionStorage {});
     }
     Ok(config)

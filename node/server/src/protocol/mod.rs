@@ -1,12 +1,12 @@
-//! The messages and methods that the `.proto` files describe. JSON, routes and the OpenAPI document follow
-//! from them.
+//! Runtime descriptions of the messages and methods in the `.proto` files. They drive the JSON mapping, the routes and
+//! the OpenAPI document.
 //!
-//! The JSON form of a message is protobuf's own, with these differences:
-//! - Members are written in snake_case. lowerCamelCase is read, too.
-//! - Numbers of 64 bits are numbers. Only tokens and revisions are text, because JavaScript would round them.
-//! - Values of an enum are written without the enum's name: `RUNNING` and not `TASK_STATE_RUNNING`.
-//! - The members of a `lease` stand in the message itself.
-//! - Beside bytes, which are Base64, the same may stand as plain JSON: see `Kind::Bytes`.
+//! The JSON mapping differs from the canonical protobuf one:
+//! - Field names are written in snake_case. lowerCamelCase is accepted too.
+//! - 64-bit integers are numbers, except tokens and revisions, which JavaScript would round.
+//! - Enum values omit the enum's prefix: `RUNNING`, not `TASK_STATE_RUNNING`.
+//! - The fields of a `lease` are flattened into the enclosing message.
+//! - A bytes field, which is Base64, has a plain JSON alternative: see [`Kind::Bytes`].
 
 #[rustfmt::skip]
 mod v1;
@@ -18,33 +18,32 @@ pub struct Message {
     pub name: &'static str,
     pub about: &'static str,
     pub fields: &'static [Field],
-    /// Whether the message has exactly one of its fields.
+    /// Whether all fields belong to one `oneof`.
     pub is_choice: bool,
 }
 
-/// A member of a message's JSON form.
+/// A field as it appears in JSON.
 #[derive(Debug)]
 pub struct Field {
     pub name: &'static str,
     pub camel_name: &'static str,
     pub about: &'static str,
     pub number: u32,
-    /// The number of the field whose message holds this one, for members of a lease.
+    /// For a flattened lease field, the number of the `lease` field that contains it.
     pub within: Option<u32>,
     pub kind: Kind,
     pub is_list: bool,
-    /// Whether a message may lack the field, so that it has no default.
+    /// Whether the field has explicit presence, and so no default.
     pub is_optional: bool,
-    /// Whether a request without the field cannot be meant.
     pub is_required: bool,
-    /// The field's bounds as keywords of JSON Schema, such as `maximum`.
+    /// Limits as JSON Schema keywords, such as `maximum`.
     pub bounds: &'static [(&'static str, u64)],
 }
 
 #[derive(Debug)]
 pub enum Kind {
     Text,
-    /// `plain` is the member that holds the same bytes as plain JSON.
+    /// `plain` names the alternative field that holds the same bytes as plain JSON.
     Bytes {
         plain: &'static str,
     },
@@ -52,17 +51,17 @@ pub enum Kind {
     Number {
         max: u64,
     },
-    /// A number of 64 bits that may be negative.
+    /// A `sint64`.
     Signed,
-    /// A number that JSON holds as text.
+    /// A `uint64` that is a string in JSON.
     Token,
-    /// A value of an enum, by its name.
+    /// An enum.
     Name(Names),
-    /// The index of a message.
+    /// A message, by its index for [`at`].
     Message(usize),
 }
 
-/// The values of an enum, without the enum's name that each begins with.
+/// The values of an enum, without their common prefix.
 #[derive(Debug)]
 pub struct Names {
     of_enum: &'static str,
@@ -70,7 +69,7 @@ pub struct Names {
 }
 
 impl Names {
-    /// Returns all names but that of the value 0, which is an unset one.
+    /// Returns all names except that of the unspecified value, 0.
     pub fn all(&self) -> Vec<&str> {
         let set = self.values.iter().filter(|(_, number)| *number != 0);
         set.map(|(name, _)| *name).collect()
@@ -81,7 +80,7 @@ impl Names {
         Some(found.0)
     }
 
-    /// Returns the number of a value, named with or without the name of the enum.
+    /// Accepts the name with or without the enum's prefix.
     pub fn number(&self, name: &str) -> Option<u64> {
         let name = name.strip_prefix(self.of_enum).unwrap_or(name);
         let found = self.values.iter().find(|(value, _)| *value == name)?;
@@ -89,24 +88,23 @@ impl Names {
     }
 }
 
-/// A method of gRPC.
+/// A gRPC method.
 #[derive(Debug)]
 pub struct Method {
     pub service: &'static str,
     pub path: &'static str,
     pub about: &'static str,
-    /// Whether the method changes nothing, as far as the `.proto` says so.
+    /// Whether the `.proto` file marks the method as free of side effects.
     pub is_read: bool,
     request: &'static str,
 }
 
-/// Returns a message by its name without the package.
+/// Looks up a message by its unqualified name.
 pub fn message(name: &str) -> &'static Message {
     let found = MESSAGES.iter().find(|message| message.name == name);
     found.unwrap_or_else(|| panic!("unknown protocol message {name}"))
 }
 
-/// Returns the message that a field holds.
 pub fn at(index: usize) -> &'static Message {
     &MESSAGES[index]
 }
@@ -115,19 +113,19 @@ pub fn all_methods() -> &'static [Method] {
     METHODS
 }
 
-/// Returns the method that takes this request. Some requests are only for HTTP.
+/// Looks up a method by its request type. HTTP-only requests have none.
 pub fn method(request: &str) -> Option<&'static Method> {
     METHODS.iter().find(|method| method.request == request)
 }
 
 impl Message {
-    /// Finds a field by either of its two names.
+    /// Accepts the snake_case or the lowerCamelCase name.
     pub fn field(&self, name: &str) -> Option<&Field> {
         let mut fields = self.fields.iter();
         fields.find(|field| field.name == name || field.camel_name == name)
     }
 
-    /// Finds the field of bytes for which the member `name` stands.
+    /// Finds the bytes field whose plain JSON alternative is `name`.
     pub fn field_of_plain(&self, name: &str) -> Option<&Field> {
         let mut fields = self.fields.iter();
         fields.find(|field| matches!(&field.kind, Kind::Bytes { plain } if *plain == name))
@@ -142,10 +140,10 @@ mod tests {
         MESSAGES.iter().flat_map(|message| message.fields)
     }
 
-    /// `limits` and the clients take the bound of one such field for all of them.
+    /// `limits` and the clients use one constant for all fields with the same name.
     #[test]
     fn fields_of_one_name_have_the_same_bounds() {
-        // The prefix of a key is longer than that of a queue's name.
+        // A key prefix may be longer than a queue name prefix.
         let limited = fields().filter(|field| !field.bounds.is_empty() && field.name != "prefix");
         for field in limited.clone() {
             for other in limited.clone().filter(|other| other.name == field.name) {
@@ -154,7 +152,7 @@ mod tests {
         }
     }
 
-    /// The reader of JSON drops the items beyond a batch, so a longer list has to be refused.
+    /// The JSON reader drops items beyond the batch limit, so no list may allow more.
     #[test]
     fn no_list_may_be_longer_than_a_batch() {
         let bounds = fields().flat_map(|field| field.bounds);

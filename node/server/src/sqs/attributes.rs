@@ -1,4 +1,4 @@
-//! The attributes of a queue: which there are, what they may be, and their defaults.
+//! Queue attributes: names, valid values and defaults.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ pub const BY_CONTENT: &str = "ContentBasedDeduplication";
 pub const SCOPE: &str = "DeduplicationScope";
 pub const REDRIVE: &str = "RedrivePolicy";
 
-/// Numbers with their defaults, and the least and the most that they may be.
+/// Name, default, minimum and maximum.
 const NUMBERS: [(&str, u64, u64, u64); 5] = [
     (DELAY, 0, 0, 900),
     (
@@ -32,13 +32,13 @@ const NUMBERS: [(&str, u64, u64, u64); 5] = [
     (WAIT, 0, 0, 20),
     (VISIBILITY, 30, 0, 43_200),
 ];
-/// Attributes of FIFO queues, each with its values. The first one is the default.
+/// Name and valid values. The first value is the default.
 const FIFO_ONLY: [(&str, [&str; 2]); 3] = [
     (BY_CONTENT, ["false", "true"]),
     (SCOPE, ["queue", "messageGroup"]),
     ("FifoThroughputLimit", ["perQueue", "perMessageGroupId"]),
 ];
-/// Attributes that the store does not have. Only their absence can be asked for.
+/// Unsupported attributes, each with the only value that is accepted.
 const UNSUPPORTED: [(&str, &str); 5] = [
     ("Policy", ""),
     ("RedriveAllowPolicy", ""),
@@ -47,16 +47,16 @@ const UNSUPPORTED: [(&str, &str); 5] = [
     ("SqsManagedSseEnabled", "false"),
 ];
 
-/// Attributes that somebody has set, in their usual form.
+/// Attribute values in canonical form.
 pub type Attributes = BTreeMap<String, String>;
 
-/// When messages go to another queue.
+/// A parsed `RedrivePolicy`.
 pub struct Redrive {
     pub target: QueueRef,
     pub receives_max: u32,
 }
 
-/// Checks what a client sets. `None` stands for an attribute that goes back to its default.
+/// Validates and normalizes attributes. `None` resets one to its default.
 pub fn checked(given: Attributes) -> SqsResult<BTreeMap<String, Option<String>>> {
     let checked = given.into_iter().map(|(name, value)| {
         let value = check(&name, value)?;
@@ -110,11 +110,11 @@ pub fn unknown(name: &str) -> SqsError {
 #[serde(rename_all = "camelCase")]
 struct Policy {
     dead_letter_target_arn: String,
-    /// Some clients send it as a text.
+    /// Some clients send it as a string.
     max_receive_count: Value,
 }
 
-/// Brings the policy of a dead-letter queue into its usual form.
+/// Validates and normalizes a `RedrivePolicy`.
 fn redrive(policy: &str) -> SqsResult<String> {
     let invalid = |why: &str| {
         SqsError::invalid_value(format!(
@@ -138,7 +138,6 @@ fn redrive(policy: &str) -> SqsResult<String> {
     }
 }
 
-/// Returns the policy of a dead-letter queue, if there is one.
 pub fn redrive_of(attributes: &Attributes) -> Option<Redrive> {
     let policy = serde_json::from_str::<Policy>(attributes.get(REDRIVE)?).ok()?;
     Some(Redrive {
@@ -147,7 +146,7 @@ pub fn redrive_of(attributes: &Attributes) -> Option<Redrive> {
     })
 }
 
-/// Returns a number, or its default.
+/// Returns a numeric attribute or its default.
 pub fn number(attributes: &Attributes, name: &str) -> u64 {
     let default = || {
         NUMBERS
@@ -163,7 +162,7 @@ pub fn is_fifo(attributes: &Attributes) -> bool {
     attributes.contains_key(FIFO)
 }
 
-/// Returns everything that holds for a queue, defaults included.
+/// Returns the effective attributes, including defaults.
 pub fn all(attributes: &Attributes) -> Attributes {
     let numbers = NUMBERS
         .iter()
@@ -178,7 +177,7 @@ pub fn all(attributes: &Attributes) -> Attributes {
     defaults.chain(attributes.clone()).collect()
 }
 
-/// Returns whether queues can have an attribute, though this one may have none.
+/// Whether the name is that of a valid attribute that may be unset.
 pub fn is_known(name: &str) -> bool {
     let fifo_only = FIFO_ONLY.iter().map(|one| one.0);
     let others = UNSUPPORTED.iter().map(|one| one.0);

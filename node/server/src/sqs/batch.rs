@@ -1,5 +1,4 @@
-//! Requests about one message, and about a batch: what all batches have in common is that their entries have ids, and
-//! that the results name them.
+//! The envelopes of single-message and batch actions. A batch result refers to its entry by id.
 
 use std::collections::HashSet;
 
@@ -9,7 +8,6 @@ use super::error::{BatchError, ErrorCode, SqsError, SqsResult};
 
 const ENTRIES_MAX: usize = 10;
 
-/// A request about one message of a queue.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Single<T> {
@@ -43,12 +41,12 @@ pub struct Results<T> {
     failed: Vec<BatchError>,
 }
 
-/// The result of an entry that needs none.
+/// An empty JSON object.
 #[derive(Serialize)]
 pub struct Empty {}
 
 impl<T> Batch<T> {
-    /// Returns the ids of the entries, and the entries. `name` is the name of an entry in the protocol.
+    /// Validates the batch and splits it into ids and entries. `name` is the SQS type name of an entry.
     pub fn checked(self, name: &str) -> SqsResult<(Vec<String>, Vec<T>)> {
         let count = self.entries.len();
         if count == 0 {
@@ -88,7 +86,6 @@ impl<T> Batch<T> {
 }
 
 impl<T> Results<T> {
-    /// Gives the results of a batch the ids of its entries.
     pub fn new(ids: Vec<String>, results: Vec<SqsResult<T>>) -> Results<T> {
         let (mut successful, mut failed) = (Vec::new(), Vec::new());
         for (id, result) in ids.into_iter().zip(results) {

@@ -1,6 +1,6 @@
-//! Where queues are: what their URLs and ARNs name, and what a request says beside its body.
+//! The context of an SQS request, and the mapping of queue URLs and ARNs to queues.
 //!
-//! An account of digits stands for the namespace `default`. Any other account is the name of a namespace.
+//! A numeric account id means the namespace `default`. Any other account is a namespace name.
 
 use http::header::{AUTHORIZATION, HOST, USER_AGENT};
 use http::request::Parts;
@@ -14,29 +14,27 @@ use limits::CLAIM_CLAIM_ID_BYTES_MAX;
 use state::access::{Right, Scope};
 
 const NAMESPACE: &str = "default";
-/// The account that stands for `NAMESPACE` in answers. Programs want twelve digits.
+/// The account id of the default namespace in responses. Clients expect twelve digits.
 pub const ACCOUNT: &str = "123456789012";
 const REGION: &str = "us-east-1";
-/// The header whose id is the same in each attempt of a call.
 const INVOCATION: HeaderName = HeaderName::from_static("amz-sdk-invocation-id");
 
-/// A request, apart from its body.
 pub struct Context<'a> {
     dispatcher: &'a Dispatcher,
     deadline: Deadline,
     pub address: Address,
-    /// An id that is the same in each attempt of a call. Empty if the client does not say.
+    /// The SDK's invocation id, which is the same across retries. Empty if the client sent none.
     pub invocation: String,
-    /// The name of the client's program.
+    /// The first product in the `User-Agent`.
     pub worker: String,
 }
 
-/// How a client has addressed the store, and so how answers name queues.
+/// How the client addressed the store. URLs and ARNs in responses are built from it.
 pub struct Address {
-    /// Scheme and host, with which the URLs of queues begin.
+    /// Scheme and host.
     origin: String,
     region: String,
-    /// The namespace of queues that are asked for by name.
+    /// The namespace for queues that are given by name.
     namespace: String,
 }
 
@@ -93,7 +91,7 @@ impl Address {
         }
     }
 
-    /// Returns what a URL names, whatever its host is. A name alone does, too.
+    /// Ignores the host, and also accepts a bare queue name.
     pub fn parse_url(&self, url: &str) -> QueueRef {
         let path = match url.split_once("://") {
             Some((_, rest)) => rest.split_once('/').map_or("", |(_, path)| path),
@@ -134,7 +132,7 @@ impl QueueRef {
     }
 }
 
-/// Returns the host that a client has asked, with its port.
+/// Includes the port.
 pub fn host(head: &Parts) -> &str {
     match head.uri.authority() {
         Some(authority) => authority.as_str(),
@@ -147,7 +145,7 @@ fn text(headers: &HeaderMap, name: HeaderName) -> &str {
     value.unwrap_or_default()
 }
 
-/// Reads the region in a signature: `AWS4-HMAC-SHA256 Credential=KEY/DATE/REGION/sqs/aws4_request, …`.
+/// Reads the region from `AWS4-HMAC-SHA256 Credential=KEY/DATE/REGION/sqs/aws4_request, …`.
 fn region(authorization: &str) -> Option<&str> {
     let (_, credential) = authorization.split_once("Credential=")?;
     credential.split('/').nth(2)

@@ -1,4 +1,4 @@
-//! Moves messages that were received too often into the queue for dead letters.
+//! Moves messages that exceed `maxReceiveCount` to the dead-letter queue.
 
 use taskstore_api::v1;
 use uuid::Uuid;
@@ -9,7 +9,7 @@ use super::queue_record::Queue;
 use super::settle::ReceiptHandle;
 use crate::error::Reason;
 
-/// Completes each task and creates another one in the target, both or neither.
+/// Completes each task and creates its copy in `target`, in one transaction per message.
 pub async fn move_all(
     ctx: &Context<'_>,
     queue: &Queue,
@@ -49,7 +49,7 @@ pub async fn move_all(
             ..v1::WriteRequest::default()
         };
         match ctx.call(write).await {
-            // Somebody else has the message by now.
+            // Another consumer has received the message since.
             Err(problem) if problem.reason == Reason::LeaseLost => {}
             written => {
                 written?;

@@ -1,4 +1,4 @@
-//! Errors as the SDKs of Amazon read them: by a name in the body, and by an older code in a header.
+//! Errors in the format of the AWS SDKs: a type in the body, and the legacy query protocol code in a header.
 
 use axum::response::Response;
 use http::{HeaderValue, StatusCode};
@@ -17,7 +17,7 @@ macro_rules! error_codes {
         }
 
         impl ErrorCode {
-            /// The name in the body, the older code, and the status.
+            /// The type, the legacy code and the HTTP status.
             fn row(self) -> (&'static str, &'static str, u16) {
                 match self {
                     $(ErrorCode::$variant => ($name, $code, $status),)+
@@ -57,7 +57,7 @@ pub struct SqsError {
     pub message: String,
 }
 
-/// The error of one entry of a batch.
+/// The error of one batch entry.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct BatchError {

@@ -1,5 +1,5 @@
-//! A message as the payload of a task. The payload of most messages is their body, as other clients expect it. One with
-//! attributes is JSON that holds both, and its content type says so.
+//! Encodes a message as a task payload. Without attributes the payload is just the body, which other clients can read.
+//! Otherwise it is a JSON envelope with its own content type.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
 const ATTRIBUTES_MAX: usize = 10;
 
-/// Attributes by name. Digests take them in this order.
+/// Sorted by name, as the MD5 digest requires.
 pub type Attributes = BTreeMap<String, Attribute>;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -28,7 +28,7 @@ pub struct Attribute {
     pub data_type: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub string_value: Option<String>,
-    /// The bytes, in Base64.
+    /// Base64.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub binary_value: Option<String>,
 }
@@ -38,7 +38,7 @@ pub struct Message {
     pub body: String,
     #[serde(default, skip_serializing_if = "Attributes::is_empty")]
     pub attributes: Attributes,
-    /// Attributes that the services of Amazon add, such as the header of a trace.
+    /// System attributes, such as `AWSTraceHeader`.
     #[serde(default, skip_serializing_if = "Attributes::is_empty")]
     pub system: Attributes,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -56,7 +56,7 @@ impl Attribute {
 }
 
 impl Message {
-    /// Returns the payload of a task, and its content type.
+    /// Returns the task payload and its content type.
     pub fn pack(self) -> (Bytes, &'static str) {
         let is_bare = self == Message::bare(self.body.clone());
         match is_bare {
@@ -70,7 +70,7 @@ impl Message {
         }
     }
 
-    /// Reads a task, whoever has created it. Bytes that are no text are shown in Base64.
+    /// Also accepts tasks from other clients. A payload that is not UTF-8 becomes Base64.
     pub fn of(task: &Task) -> Message {
         if task.content_type == WITH_ATTRIBUTES
             && let Ok(message) = serde_json::from_slice(&task.payload)
@@ -88,7 +88,7 @@ impl Message {
         }
     }
 
-    /// Returns the size that limits speak of, in bytes.
+    /// The size in bytes that counts against `MaximumMessageSize`.
     pub fn size(&self) -> usize {
         let of_attribute = |(name, attribute): (&String, &Attribute)| {
             let value = attribute.value().map_or(0, |(_, value)| value.len());
@@ -98,7 +98,7 @@ impl Message {
     }
 }
 
-/// Returns whether a text is a JSON object or list. Other clients then read it as such.
+/// Whether the body is a JSON object or array.
 fn is_json(text: &str) -> bool {
     text.starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(text).is_ok()
 }
@@ -134,13 +134,12 @@ pub fn check(attributes: &Attributes) -> SqsResult<()> {
     Ok(())
 }
 
-/// Returns the digest by which clients check a body.
+/// Returns `MD5OfMessageBody`.
 pub fn digest(body: &str) -> String {
     hex(&Md5::digest(body.as_bytes()))
 }
 
-/// Returns the digest by which clients check attributes, if there are any: of names, types and values, each behind its
-/// length in four bytes.
+/// Returns `MD5OfMessageAttributes`: the digest of each name, type and value, prefixed with its length in four bytes.
 pub fn attributes_md5(attributes: &Attributes) -> Option<String> {
     let mut digest = Md5::new();
     for (name, attribute) in attributes {
@@ -200,7 +199,7 @@ mod tests {
             ..Message::bare("derp".into())
         };
         let digest = attributes_md5(&message.attributes);
-        // As Amazon answers.
+        // The digests that AWS returns.
         assert_eq!(digest.as_deref(), Some("235c5c510d26fb653d073faed50ae77c"));
         assert_eq!(super::digest("derp"), "58fd9edd83341c29f1aebba81c31e257");
         assert_eq!(Message::of(&task(message.clone())), message);

@@ -1,10 +1,10 @@
-//! Answers clients of Amazon SQS in its JSON protocol. Each action becomes calls that the other protocols have as well:
-//! messages are tasks, and the same rights, limits and metrics hold.
+//! The Amazon SQS JSON protocol. Each action is translated to ordinary operations, so messages are tasks, and the same
+//! permissions, limits and metrics apply.
 //!
 //! ```text
-//! place ─▶ queues, settings           a record for each queue, and the rules of its tasks
-//!       ─▶ send, receive, settle      tasks, whose payload is a message
-//!                 └─▶ dead_letters    messages that were received too often
+//! queues, settings        ─▶ queue_record   one record per queue, plus its queue settings
+//! send, receive, settle   ─▶ message        tasks whose payload is a message
+//!       └─▶ dead_letters                    moves messages past maxReceiveCount
 //! ```
 
 mod attributes;
@@ -36,12 +36,11 @@ use crate::handlers::dispatch::Dispatcher;
 use crate::net::body::read_body;
 use limits::REQUEST_BYTES_MAX;
 
-/// Names the action of a request.
 const TARGET: &str = "x-amz-target";
 const SERVICE: &str = "AmazonSQS.";
 const CONTENT: &str = "application/x-amz-json-1.0";
 
-/// Returns whether a request is one of SQS.
+/// Whether the request is for SQS.
 pub fn matches(headers: &HeaderMap) -> bool {
     action(headers).is_some()
 }
@@ -67,12 +66,12 @@ pub async fn serve(
     })
 }
 
-/// Returns an error that was found before the action began.
+/// Renders an error that occurred before the action ran.
 pub fn error_response(problem: Problem) -> Response {
     SqsError::from(problem).into_response()
 }
 
-/// Does what an action says, and returns its answer as JSON.
+/// Decodes the request, runs the action's handler and encodes its response.
 macro_rules! actions {
     ($ctx:ident, $action:ident, $body:ident; $($name:literal => $handler:path,)+) => {
         match $action {

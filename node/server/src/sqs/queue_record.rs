@@ -1,4 +1,6 @@
-//! A queue is a record with its attributes and tags. A queue exists as long as its record does.
+//! The record that holds an SQS queue's attributes and tags. The queue exists exactly as long as its record does.
+//!
+//! Authorization in the state crate depends on the key and on the JSON format.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +12,10 @@ use super::context::{Context, QueueRef};
 use super::error::{ErrorCode, SqsError, SqsResult};
 use crate::error::{ApiResult, Reason};
 
-/// The prefix of the records of queues.
+/// The key prefix of queue records.
 pub const KEYS: &str = "sqs/queues/";
 
-/// The value of a queue's record, as JSON.
+/// The record's value, stored as JSON.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Settings {
     pub created_ms: u64,
@@ -27,7 +29,7 @@ pub struct Settings {
 pub struct Queue {
     pub location: QueueRef,
     pub settings: Settings,
-    /// The revision of the record, or 0 if there is none yet.
+    /// 0 if the record does not exist yet.
     pub revision: u64,
 }
 
@@ -40,7 +42,7 @@ impl Queue {
         attributes::is_fifo(&self.settings.attributes)
     }
 
-    /// Returns an attribute that somebody has set.
+    /// Returns an attribute only if it was set explicitly.
     pub fn explicit(&self, name: &str) -> Option<&str> {
         self.settings.attributes.get(name).map(String::as_str)
     }
@@ -50,12 +52,12 @@ impl Queue {
     }
 }
 
-/// Returns a queue as this member knows it, which may be as it was a moment ago.
+/// Reads the queue from this member's state, which may be slightly stale.
 pub async fn find(ctx: &Context<'_>, url: &str) -> SqsResult<Queue> {
     let location = ctx.address.parse_url(url);
     match read(ctx, &location, Some(0)).await? {
         Some(queue) => Ok(queue),
-        // This member may not have heard of a new queue yet.
+        // The queue may be too new for this member.
         None => newest(ctx, &location).await,
     }
 }
@@ -83,7 +85,7 @@ pub async fn read(
     let found = ctx.call(request).await?.records.pop();
     Ok(found.map(|record| Queue {
         location: location.clone(),
-        // Somebody else may have written the record. Then all defaults hold.
+        // Another client may have overwritten the record. Then the defaults apply.
         settings: serde_json::from_slice(&record.value).unwrap_or_default(),
         revision: record.revision,
     }))
@@ -93,7 +95,7 @@ pub fn key(location: &QueueRef) -> String {
     format!("{KEYS}{}", location.queue)
 }
 
-/// Writes the record of a queue, unless it has changed since it was read. Returns whether it was written.
+/// Compare-and-swap. Returns `false` if the record has changed since it was read.
 pub async fn write(ctx: &Context<'_>, queue: &Queue) -> ApiResult<bool> {
     let value = serde_json::to_vec(&queue.settings).expect("settings serialize to JSON");
     let request = v1::PutRecordRequest {

@@ -1,4 +1,4 @@
-//! The actions about whole queues: create, find, list, purge and delete them.
+//! `CreateQueue`, `GetQueueUrl`, `ListQueues`, `DeleteQueue` and `PurgeQueue`.
 
 use std::collections::BTreeMap;
 
@@ -100,7 +100,7 @@ fn check_name(name: &str, is_fifo: bool) -> SqsResult<()> {
     }
 }
 
-/// Checks that the queue for dead letters is there, in the same namespace and of the same kind.
+/// Checks that the dead-letter queue exists, is in the same namespace and has the same type.
 pub async fn check_redrive(
     ctx: &Context<'_>,
     location: &QueueRef,
@@ -121,7 +121,7 @@ pub async fn check_redrive(
     ))
 }
 
-/// Lets a task that was not finished run again at once, as SQS does. Rules that somebody has set stay.
+/// Makes unfinished tasks retry without backoff, as in SQS. Existing queue settings are kept.
 async fn apply_sqs_defaults(
     ctx: &Context<'_>,
     location: &QueueRef,
@@ -197,7 +197,7 @@ pub async fn list(ctx: &Context<'_>, request: ListQueues) -> SqsResult<QueueList
         .iter()
         .filter_map(|record| record.key.strip_prefix(KEYS));
     let urls = names.map(|name| ctx.address.url(&ctx.address.named(name)));
-    // Only clients that ask for pages read further ones.
+    // SQS paginates only if `MaxResults` is set.
     let has_more = request.max_results.is_some() && !page.next_page_token.is_empty();
     Ok(QueueList {
         queue_urls: urls.collect(),

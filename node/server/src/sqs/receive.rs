@@ -1,4 +1,4 @@
-//! Receives messages: claims their tasks. The lease is the visibility timeout, and the receipt handle names it.
+//! `ReceiveMessage` is a claim. The visibility timeout is the lease, and the receipt handle identifies it.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -15,14 +15,14 @@ use super::queue_record::find;
 use super::send::sequence;
 use super::settle::{ReceiptHandle, make_visible};
 
-/// The lease of a message that is visible again at once, in milliseconds.
+/// The lease for a visibility timeout of 0, until the message is requeued.
 const SHORT_LEASE_MS: u64 = 10_000;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Receive {
     queue_url: String,
-    /// The older name of `message_system_attribute_names`.
+    /// The deprecated name of `message_system_attribute_names`.
     #[serde(default)]
     attribute_names: Vec<String>,
     #[serde(default)]
@@ -60,7 +60,7 @@ struct ReceivedMessage {
     message_attributes: Attributes,
 }
 
-/// Returns a number that a client may have left out, if it is within its bounds.
+/// Validates an optional parameter against `0..=max`.
 pub fn in_range(name: &str, value: Option<i64>, default: u64, max: u64) -> SqsResult<u64> {
     match value.map(u64::try_from) {
         None => Ok(default),
@@ -161,7 +161,6 @@ pub async fn receive(ctx: &Context<'_>, request: Receive) -> SqsResult<Received>
     })
 }
 
-/// Returns how often a task was given to a worker.
 fn receive_count(task: &v1::Task) -> u32 {
     task.attempts + task.abandonments
 }
@@ -182,7 +181,7 @@ fn to_message(request: &Receive, token: u64, task: &v1::Task, is_fifo: bool) -> 
                 None => requested == "All" || requested == name,
             })
     });
-    // The store does not know when a message was received first. It was not earlier.
+    // The store does not record the first receive, so report the earliest possible time.
     let first_ms = task.created_ms.max(task.not_before_ms);
     let computed = [
         ("SenderId", Some(ACCOUNT.to_owned())),

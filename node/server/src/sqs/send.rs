@@ -1,5 +1,4 @@
-//! Sends messages: creates their tasks. The id of a task follows from that of the client's call, so a call that is sent
-//! again creates it once.
+//! `SendMessage` is a create. The task id is derived from the SDK's invocation id, which makes retries idempotent.
 
 use ring::digest::{SHA256, digest as sha};
 use serde::{Deserialize, Serialize};
@@ -17,9 +16,8 @@ use crate::error::{Problem, Reason};
 use limits::PAYLOAD_BYTES_MAX;
 use service::clock::now_ms;
 
-/// How long a FIFO queue takes a message with the same deduplication id for the same message, in milliseconds.
 const DEDUPLICATION_WINDOW_MS: u64 = 300_000;
-/// The prefix of the records that remember deduplication ids.
+/// The key prefix of the records that remember deduplication ids. Authorization in the state crate depends on it.
 const DEDUPLICATION_KEYS: &str = "sqs/sent/";
 
 #[derive(Deserialize)]
@@ -75,7 +73,7 @@ pub async fn batch(ctx: &Context<'_>, request: Batch<SendEntry>) -> SqsResult<Re
     Ok(Results::new(ids, send(ctx, &queue, new).await?))
 }
 
-/// Returns a result for each message, in their order.
+/// Returns one result per message, in order.
 async fn send(
     ctx: &Context<'_>,
     queue: &Queue,
@@ -141,7 +139,7 @@ fn id(invocation: &str, index: usize) -> Uuid {
     Builder::from_random_bytes(*bytes).into_uuid()
 }
 
-/// Returns the number that grows within each group: that of its id, which begins with the time.
+/// Returns the `SequenceNumber`. FIFO messages have UUIDv7 ids, which increase with time.
 pub fn sequence(id: &str) -> Option<String> {
     let id = Uuid::try_parse(id).ok()?;
     Some(id.as_u128().to_string())
@@ -171,7 +169,6 @@ fn check_fifo(queue: &Queue, new: &SendEntry) -> SqsResult<()> {
     }
 }
 
-/// A task that can be created, and the answer.
 struct PreparedMessage {
     task: v1::NewTask,
     sent: SendResult,
@@ -235,7 +232,7 @@ fn prepare(queue: &Queue, new: SendEntry, id: Uuid) -> SqsResult<PreparedMessage
         content_type: content_type.into(),
         not_before_ms: after(delay as u64),
         group: new.message_group_id.unwrap_or_default(),
-        // Without a word of the user, messages stay until somebody deletes them.
+        // Messages expire only if `MessageRetentionPeriod` was set explicitly.
         start_by_ms: queue
             .explicit(RETENTION)
             .map_or(0, |_| after(queue.number(RETENTION))),
@@ -248,8 +245,8 @@ fn prepare(queue: &Queue, new: SendEntry, id: Uuid) -> SqsResult<PreparedMessage
     })
 }
 
-/// Creates a task, unless one with its deduplication id was created in the last five minutes. A record for each id says
-/// so, and is written together with the task.
+/// Creates the task unless its deduplication id was used within the window. A record with a TTL, written in the same
+/// transaction, remembers the id.
 async fn send_deduplicated(
     ctx: &Context<'_>,
     queue: &Queue,
@@ -264,7 +261,7 @@ async fn send_deduplicated(
         _ => String::new(),
     };
     let deduplication = prepared.deduplication.unwrap_or_default();
-    // A queue that was deleted and made again knows none of the earlier ids.
+    // The creation time keeps a recreated queue from seeing the old ids.
     let (name, created_ms) = (&queue.location.queue, queue.settings.created_ms);
     let key = format!("{DEDUPLICATION_KEYS}{name}/{created_ms}{scope}/{deduplication}");
     let is_new = Condition::Record(v1::RecordIs {

@@ -1,4 +1,4 @@
-//! The actions about the attributes and tags of a queue.
+//! The actions on a queue's attributes and tags.
 
 use std::collections::BTreeMap;
 
@@ -61,7 +61,7 @@ pub async fn get_attributes(
     let stats = ctx.call(stats).await?;
     let mut all = attributes::all(&queue.settings.attributes);
     all.insert("QueueArn".into(), ctx.address.arn(&queue.location));
-    // A message that comes back is retryable for a millisecond.
+    // A requeued message is `RETRYABLE` for a millisecond.
     let visible = stats.available + stats.retryable;
     for (name, number) in [
         ("ApproximateNumberOfMessages", visible),

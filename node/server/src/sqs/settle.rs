@@ -1,4 +1,4 @@
-//! Deletes received messages, and changes how long they stay hidden: settles and extends leases.
+//! `DeleteMessage` completes a task, and `ChangeMessageVisibility` extends or ends its lease.
 
 use std::fmt;
 
@@ -14,7 +14,7 @@ use super::receive::in_range;
 use crate::error::{Problem, Reason};
 use state::access::Right;
 
-/// Names a lease on a task.
+/// Identifies a task lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReceiptHandle {
     token: u64,
@@ -108,7 +108,7 @@ async fn find_for_worker(ctx: &Context<'_>, url: &str) -> SqsResult<Queue> {
     Ok(queue)
 }
 
-/// A request about one message says less about a malformed handle than a batch.
+/// SQS words this error differently for a single message than for a batch entry.
 fn check(handle: &str) -> SqsResult<()> {
     let message = "The input receipt handle is invalid.";
     match ReceiptHandle::parse(handle) {
@@ -128,7 +128,7 @@ fn parse_handle(handle: &str) -> SqsResult<ReceiptHandle> {
         .ok_or_else(|| SqsError::new(ErrorCode::ReceiptHandleIsInvalid, message()))
 }
 
-/// Completes tasks. A worker whose time has run out has done its work all the same, so its message goes, too.
+/// Completes tasks. A consumer whose lease has expired has still done the work, so its message is deleted too.
 async fn delete_all(
     ctx: &Context<'_>,
     queue: &Queue,
@@ -216,12 +216,11 @@ async fn set_visibility(
     Ok(results.collect())
 }
 
-/// Whether another worker has the message, or nobody any more.
+/// Whether the message was received by another consumer, or deleted.
 fn is_gone(problem: &Problem) -> bool {
     matches!(problem.reason, Reason::LeaseLost | Reason::TaskNotFound)
 }
 
-/// Makes messages visible again at once.
 pub async fn make_visible(
     ctx: &Context<'_>,
     queue: &Queue,
@@ -231,7 +230,7 @@ pub async fn make_visible(
     settle(ctx, actions.collect()).await.map(drop)
 }
 
-/// Gives a task back as one attempt. A release would not count, and some frameworks give up by the number of receives.
+/// Fails the attempt instead of releasing it, so that the receive count rises. Some frameworks give up based on it.
 fn requeue(queue: &Queue, handle: &ReceiptHandle) -> Action {
     Action::Fail(v1::FailRequest {
         lease: handle.lease(queue),
@@ -240,7 +239,8 @@ fn requeue(queue: &Queue, handle: &ReceiptHandle) -> Action {
     })
 }
 
-/// Does what can be done. Returns the error of the store for each of those actions, where there is one.
+/// Sends the valid actions as one batch. An entry is `Err` if it was invalid, and `Ok(Some(_))` if the store rejected
+/// it.
 async fn settle(
     ctx: &Context<'_>,
     actions: Vec<SqsResult<Action>>,

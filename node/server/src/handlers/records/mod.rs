@@ -1,4 +1,4 @@
-//! The calls about records: converts wire messages to requests of the service, and its answers back.
+//! Handlers for key-value records: get, list, watch and transactions.
 
 pub mod single;
 
@@ -110,7 +110,6 @@ pub fn write(request: v1::WriteRequest, context: RequestContext) -> ApiResult<Re
     })
 }
 
-/// Makes a write of its checked parts.
 fn transaction(
     namespace: Name,
     request_id: String,
@@ -127,8 +126,8 @@ fn transaction(
     }
 }
 
-/// Hashes what a write asks for, by which apply knows its copies. New tasks count with their typed fields alone, in the
-/// form of level 4: a copy may have another trace, another encoder, or come after the store was raised.
+/// Hashes a transaction's content, to tell a retry from a reused request id. New tasks are hashed by their typed fields
+/// in the level 4 format, because a retry may have another trace or encoding, or arrive after a feature level upgrade.
 fn body_hash(conditions: &[Condition], effects: &[Effect]) -> [u8; 16] {
     let (mut typed, mut details) = (Vec::new(), Vec::new());
     for (index, effect) in effects.iter().enumerate() {
@@ -154,7 +153,6 @@ fn body_hash(conditions: &[Condition], effects: &[Effect]) -> [u8; 16] {
         .expect("a BLAKE3 hash has 32 bytes")
 }
 
-/// Returns the error for a message that has none of its fields.
 fn empty_oneof(at: Fields, message: &str) -> Invalid {
     let fields = protocol::message(message).fields.iter();
     let names: Vec<&str> = fields.map(|field| field.name).collect();
@@ -229,7 +227,7 @@ fn settle(at: Fields, mut settle: v1::Settle, namespace: &Name) -> ApiResult<Eff
     }))
 }
 
-/// A lease in a write need not name the namespace again.
+/// A lease in a transaction may omit its namespace.
 fn in_namespace(at: Fields, lease: &mut Option<v1::Lease>, namespace: &Name) -> ApiResult<()> {
     match lease {
         Some(lease) if lease.namespace.is_empty() => {
@@ -249,7 +247,7 @@ fn held_in(at: Fields, mut lease: Option<v1::Lease>, namespace: &Name) -> ApiRes
     held(at, lease).map(|(_, held)| held)
 }
 
-/// Checks a lease that may be one of a task or of a record. Returns its namespace, too.
+/// Validates a task lease or record lease, and returns it with its namespace.
 pub fn held(at: Fields, lease: Option<v1::Lease>) -> ApiResult<(Name, Held)> {
     let Some(on_record) = lease.as_ref().filter(|lease| !lease.key.is_empty()) else {
         let lease = tasks::lease(at, lease)?;
@@ -269,7 +267,7 @@ pub fn held(at: Fields, lease: Option<v1::Lease>) -> ApiResult<(Name, Held)> {
     Ok((namespace, Held::Record { key, token }))
 }
 
-/// Returns the command that extends the lease on a record.
+/// Extends a record lease.
 pub fn extend(namespace: Name, held: Held, lease_ms: u64) -> Command {
     let effect = Effect::Extend(ExtendLease { held, lease_ms });
     Command::Write(transaction(
@@ -280,8 +278,7 @@ pub fn extend(namespace: Name, held: Held, lease_ms: u64) -> Command {
     ))
 }
 
-/// Returns the command that ends the lease on a record. A retry gets the same answer, because the request id
-/// follows from the lease.
+/// Releases a record lease. The request id is derived from the lease, which makes the release idempotent.
 pub fn release(namespace: Name, key: Key, token: Token) -> Command {
     let of_key = blake3::hash(key.as_str().as_bytes()).to_hex();
     let request_id = format!("release-{}-{}", token.0, &of_key[..32]);

@@ -1,4 +1,4 @@
-//! The calls about one record, which has a path of its own in HTTP.
+//! Handlers for the HTTP routes of a single record. Each write is a transaction with one effect.
 
 use taskstore_api::v1;
 
@@ -13,14 +13,12 @@ use state::record::command::{Condition, Effect, Held};
 use state::record::effects::{Acquire, Delete, Put};
 use state::validate::REQUEST;
 
-/// A record as its caller knows it.
 struct Target {
     key: Key,
-    /// The token of the caller's lease, or 0.
+    /// The caller's lease token, or 0.
     lease_token: u64,
 }
 
-/// The fields that all writes of one record have.
 struct WriteOptions {
     namespace: String,
     request_id: String,
@@ -128,7 +126,7 @@ pub fn acquire(
     Ok((write, move |response: Response| {
         let lease_ms = match &response {
             Response::Acquired { lease_ms, .. } => *lease_ms,
-            // Below feature level 3 a leader does not tell other members what is left of the lease.
+            // Below feature level 3, the leader does not report the remaining lease time to other members.
             _ => requested_ms,
         };
         Ok(v1::RecordAcquired {
@@ -153,7 +151,7 @@ pub fn release(request: v1::ReleaseRecordRequest) -> Prepared<impl MapResponse<v
     }))
 }
 
-/// Returns the revision of the write, or what stood in its way.
+/// Turns a failed precondition into an error.
 fn committed_revision(response: Response, target: &Target) -> ApiResult<u64> {
     let written = outcome(response)?.map_err(|failed| Problem::from(failed.why))?;
     if written.done {
