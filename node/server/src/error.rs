@@ -1,6 +1,8 @@
 //! The table of error reasons, and the conversion of every internal error to one. Each protocol renders a [`Problem`]
 //! in its own format.
 
+use std::fmt::Display;
+
 use http::StatusCode;
 use taskstore_api::v1;
 use tonic::Code;
@@ -126,6 +128,14 @@ impl Problem {
     /// `bound` is the violated constraint, worded to follow the field name: "must be 0 to 9".
     pub fn field(field: impl Into<String>, bound: impl Into<String>) -> Problem {
         Problem::for_field(Reason::InvalidField, field.into(), bound.into())
+    }
+
+    pub fn malformed(field: impl Into<String>, cause: impl Display) -> Problem {
+        Problem::field(field, format!("is malformed: {cause}"))
+    }
+
+    pub fn internal(detail: &str) -> Problem {
+        Problem::new(Reason::Internal, detail)
     }
 
     pub fn too_large(field: impl Into<String>, bound: impl Into<String>) -> Problem {

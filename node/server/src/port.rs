@@ -22,8 +22,8 @@ pub struct ClientPort {
     pub dispatcher: Dispatcher,
     pub incarnation: u16,
     pub origin_check: OriginCheck,
-    pub request_budget: RequestBudget,
-    pub response_budget: ResponseBudget,
+    pub requests: RequestBudget,
+    pub responses: ResponseBudget,
 }
 
 pub fn credentials(token: Option<Token>, connection: &ConnectionState) -> Credentials {
@@ -48,14 +48,12 @@ pub fn check_incarnation_header(own: u16, headers: &HeaderMap) -> ApiResult<()> 
     let Some(value) = headers.get(INCARNATION_HEADER) else {
         return Ok(());
     };
-    let seen = value.to_str().ok();
-    match seen.and_then(|text| text.parse::<u16>().ok()) {
-        Some(seen) => check_incarnation(own, seen.into()),
-        None => Err(Problem::field(
-            INCARNATION_HEADER,
-            "must be a number from 1 to 65535",
-        )),
-    }
+    let seen = value
+        .to_str()
+        .ok()
+        .and_then(|text| text.parse::<u16>().ok());
+    let invalid = || Problem::field(INCARNATION_HEADER, "must be a number from 1 to 65535");
+    check_incarnation(own, seen.ok_or_else(invalid)?.into())
 }
 
 pub fn check_incarnation(own: u16, seen: u32) -> ApiResult<()> {

@@ -15,7 +15,7 @@ use tonic::Status;
 
 use crate::auth::Token;
 use crate::auth::origin_check::OriginCheck;
-use crate::error::{ApiResult, Problem, Reason};
+use crate::error::{ApiResult, Problem};
 use crate::grpc::{self, stream};
 use crate::handlers::dispatch::Dispatcher;
 use crate::handlers::operations::Operation;
@@ -31,8 +31,8 @@ pub fn router(dispatcher: Dispatcher, incarnation: u16, origin_check: OriginChec
         dispatcher,
         incarnation,
         origin_check,
-        request_budget: Default::default(),
-        response_budget: Default::default(),
+        requests: Default::default(),
+        responses: Default::default(),
     });
     axum::Router::new().fallback(move |request: Request| port.clone().serve(request))
 }
@@ -89,14 +89,14 @@ impl ClientPort {
             Target::Http(Err(_)) | Target::Sqs => None,
         };
         let connection = ConnectionState::of(&request);
-        self.response_budget.admit(
+        self.responses.admit(
             operation.is_some_and(Operation::has_small_response),
             &connection,
         )?;
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD)
             || operation.is_some_and(Operation::is_read);
         let (head, body) = request.into_parts();
-        let (body, request_permit) = self.request_budget.count(body);
+        let (body, request_permit) = self.requests.count(body);
         let dispatcher = self
             .dispatcher
             .for_client(|| port::credentials(Token::bearer(&head.headers), &connection));
@@ -122,9 +122,7 @@ impl ClientPort {
         let result = port::with_timeout(response).await;
         request_permit.check()?;
         let (head, bytes) = result?.into_parts();
-        let permit = self
-            .response_budget
-            .take(bytes.len(), is_read, &connection)?;
+        let permit = self.responses.take(bytes.len(), is_read, &connection)?;
         let trailers = (protocol == Protocol::Grpc).then(|| grpc::trailers(&Status::ok("")));
         let response = ResponseBody::new(bytes, permit, trailers);
         Ok(Response::from_parts(head, Body::new(response)))
@@ -133,13 +131,9 @@ impl ClientPort {
 
 async fn buffer(response: Response) -> ApiResult<http::Response<Bytes>> {
     let (head, body) = response.into_parts();
-    match body.collect().await {
-        Ok(body) => Ok(http::Response::from_parts(head, body.to_bytes())),
-        Err(_) => Err(Problem::new(
-            Reason::Internal,
-            "failed to encode the response",
-        )),
-    }
+    let body = body.collect().await;
+    let body = body.map_err(|_| Problem::internal("failed to encode the response"))?;
+    Ok(http::Response::from_parts(head, body.to_bytes()))
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -76,11 +76,8 @@ struct TokenCache {
 impl TokenCache {
     /// Empties the cache first if the rules have changed.
     fn for_rules(&mut self, rules: &Arc<AccessRow>) -> &mut HashMap<[u8; 32], CachedToken> {
-        if !self
-            .rules
-            .as_ref()
-            .is_some_and(|known| Arc::ptr_eq(known, rules))
-        {
+        let known = self.rules.as_ref();
+        if !known.is_some_and(|known| Arc::ptr_eq(known, rules)) {
             self.rules = Some(rules.clone());
             self.tokens.clear();
         }
@@ -170,12 +167,8 @@ impl Authenticator {
             .iter()
             .find(|(_, name)| name == signature.name);
         let token = named.map(|(token, _)| token.clone());
-        signature.check(
-            token.as_ref().map(|token| &*token.text),
-            head,
-            body,
-            now_ms(),
-        )?;
+        let secret = token.as_ref().map(|token| &*token.text);
+        signature.check(secret, head, body, now_ms())?;
         token.ok_or_else(sigv4::rejected)
     }
 

@@ -44,10 +44,9 @@ impl OriginCheck {
         let is_write = !request.method().is_safe();
         if let Some(site) = headers.get("sec-fetch-site") {
             let is_cross_site = site == "cross-site" || site == "same-site";
-            return if is_write && is_cross_site {
-                Err(cross_site())
-            } else {
-                Ok(())
+            return match is_write && is_cross_site {
+                true => Err(cross_site()),
+                false => Ok(()),
             };
         }
         let OriginCheck::Http { hosts } = self else {

@@ -31,21 +31,14 @@ impl From<TokenError> for Problem {
     fn from(error: TokenError) -> Problem {
         let why = match error {
             TokenError::Expired => {
-                return Problem::new(
-                    Reason::TokenExpired,
-                    "the token has expired; load a fresh one",
-                );
+                return Problem::new(Reason::TokenExpired, "the token has expired");
             }
-            TokenError::Malformed => {
-                "it is not in the store's Secret and is not a ServiceAccount token"
-            }
+            TokenError::Malformed => "it is neither in the Secret nor a ServiceAccount token",
             TokenError::UnknownIssuer => "it was issued by another Kubernetes cluster",
             TokenError::UnknownKey(_) => "its signing key is not in the API server's JWKS",
             TokenError::BadSignature => "signature verification failed",
             TokenError::WrongAudience => "its audience does not match this store",
-            TokenError::NoExpiry => {
-                "it has no expiration; request a token with an audience and an expiration"
-            }
+            TokenError::NoExpiry => "it never expires; use a projected token with an audience",
             TokenError::LifetimeTooLong => "its lifetime exceeds 24 hours",
             TokenError::NotYetValid => "it is not valid yet",
             TokenError::NotServiceAccount => "its subject is not a ServiceAccount",

@@ -26,14 +26,9 @@ pub struct Signature<'a> {
 
 impl<'a> Signature<'a> {
     pub fn parse(headers: &'a HeaderMap) -> ApiResult<Signature<'a>> {
-        let signature = parse_header(headers);
-        signature.ok_or_else(|| {
-            Problem::new(
-                Reason::TokenMissing,
-                "authentication required: sign the request with a token's name as the access key \
-                 and the token as the secret key",
-            )
-        })
+        let detail = "authentication required: sign the request with a token's name as the access key and the token as \
+                      the secret key";
+        parse_header(headers).ok_or_else(|| Problem::new(Reason::TokenMissing, detail))
     }
 
     /// Checks that the request was recently signed with `secret`. An unknown access key (`None`) takes the same time to
@@ -45,14 +40,9 @@ impl<'a> Signature<'a> {
         body: &[u8],
         now_ms: u64,
     ) -> ApiResult<()> {
-        let signed_ms = self
-            .date
-            .parse::<Timestamp>()
-            .map(Timestamp::as_millisecond);
-        let is_recent = signed_ms
-            .ok()
-            .and_then(|ms| u64::try_from(ms).ok())
-            .is_some_and(|ms| ms.abs_diff(now_ms) <= CLOCK_SKEW_MS_MAX);
+        let signed = self.date.parse::<Timestamp>().ok();
+        let signed_ms = signed.and_then(|time| u64::try_from(time.as_millisecond()).ok());
+        let is_recent = signed_ms.is_some_and(|ms| ms.abs_diff(now_ms) <= CLOCK_SKEW_MS_MAX);
         if !is_recent {
             let detail = "invalid signature: its timestamp differs from the store's clock by more than 15 minutes";
             return Err(Problem::new(Reason::TokenExpired, detail));

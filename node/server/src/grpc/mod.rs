@@ -38,17 +38,10 @@ fn client_timeout(headers: &HeaderMap) -> ApiResult<Option<Duration>> {
         return Ok(None);
     };
     let parse = || {
-        let (digits, unit) = value
-            .to_str()
-            .ok()?
-            .split_at_checked(value.len().checked_sub(1)?)?;
-        if digits.is_empty()
-            || digits.len() > 8
-            || !digits.bytes().all(|byte| byte.is_ascii_digit())
-        {
-            return None;
-        }
-        let amount: u64 = digits.parse().ok()?;
+        let text = value.to_str().ok()?;
+        let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
+        let is_valid = digits.len() <= 8 && digits.bytes().all(|byte| byte.is_ascii_digit());
+        let amount: u64 = digits.parse().ok().filter(|_| is_valid)?;
         match unit {
             "H" => Some(Duration::from_secs(amount * 3600)),
             "M" => Some(Duration::from_secs(amount * 60)),
@@ -59,13 +52,9 @@ fn client_timeout(headers: &HeaderMap) -> ApiResult<Option<Duration>> {
             _ => None,
         }
     };
-    match parse() {
-        Some(timeout) => Ok(Some(timeout)),
-        None => Err(Problem::field(
-            "grpc-timeout",
-            "must be up to eight digits and one of H, M, S, m, u, n",
-        )),
-    }
+    let bound = "must be up to eight digits and one of H, M, S, m, u, n";
+    let invalid = || Problem::field("grpc-timeout", bound);
+    parse().map(Some).ok_or_else(invalid)
 }
 
 pub async fn serve(
@@ -110,14 +99,8 @@ fn message(body: Bytes) -> ApiResult<Bytes> {
     frames.push(body);
     match frames.next_bytes() {
         Ok(Some(message)) if frames.is_empty() => Ok(message),
-        Ok(_) => Err(Problem::field(
-            "message",
-            "must be exactly one complete message",
-        )),
-        Err(malformed) => Err(Problem::field(
-            "message",
-            format!("is malformed: {malformed}"),
-        )),
+        Ok(_) => Err(Problem::field("message", "must be exactly one message")),
+        Err(malformed) => Err(Problem::malformed("message", malformed)),
     }
 }
 

@@ -30,7 +30,7 @@ impl From<Problem> for Status {
         }
         let mut status = Status::with_error_details(problem.reason.code(), problem.detail, details);
         if let Some(accepted) = accepted {
-            // Clients that compress look here for what else they can send.
+            // Tells the client which encodings it can retry with.
             status
                 .metadata_mut()
                 .insert("grpc-accept-encoding", accepted);

@@ -29,7 +29,6 @@ use tonic::Status;
 
 use crate::auth::Token;
 use crate::error::{ApiResult, Problem, Reason};
-use crate::grpc;
 use crate::handlers::dispatch::Deadline;
 use crate::handlers::operations::Operation;
 use crate::net::backpressure::{CHUNK_BYTES, ResponseBody, ResponsePermit};
@@ -44,8 +43,8 @@ const RETRY_MS: u64 = 50;
 
 /// Accepts a stream and starts its session.
 pub fn connect(port: &Arc<ClientPort>, request: Request) -> ApiResult<Response> {
-    grpc::reject_idempotency_key(request.headers())?;
-    grpc::reject_compression(request.headers())?;
+    super::reject_idempotency_key(request.headers())?;
+    super::reject_compression(request.headers())?;
     let connection = ConnectionState::of(&request);
     let Some(stream) = connection.begin_stream() else {
         // On this code, clients fall back to unary calls.
@@ -66,7 +65,7 @@ pub fn connect(port: &Arc<ClientPort>, request: Request) -> ApiResult<Response> 
         trailers: None,
     }));
     let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, grpc::MEDIA_TYPE);
+    headers.insert(CONTENT_TYPE, super::MEDIA_TYPE);
     if let Ok(store_id) = port.dispatcher.store_id().parse() {
         headers.insert(STORE_HEADER, store_id);
     }
@@ -118,8 +117,7 @@ impl Session {
                     Ok(Some(call)) => call,
                     Ok(None) => break,
                     Err(malformed) => {
-                        let detail = format!("is malformed: {malformed}");
-                        end = Some(Problem::field("message", detail).into());
+                        end = Some(Problem::malformed("message", malformed).into());
                         break;
                     }
                 };
@@ -135,9 +133,7 @@ impl Session {
                     break;
                 }
                 if by_number.contains_key(&call.number) {
-                    end = Some(
-                        Problem::field("number", "is already used by a call in flight").into(),
-                    );
+                    end = Some(Problem::field("number", "is already in use").into());
                     break;
                 }
                 if is_stopping {
@@ -146,9 +142,7 @@ impl Session {
                     continue;
                 }
                 let Some(slot) = self.connection.begin_call() else {
-                    let bound = format!(
-                        "limit exceeded: {STREAM_CALLS_MAX} calls in flight per connection"
-                    );
+                    let bound = format!("limit exceeded: {STREAM_CALLS_MAX} calls in flight");
                     let problem = Problem::new(Reason::Quota, bound).retry_after_ms(RETRY_MS);
                     self.reject(call.number, problem, outbox);
                     continue;
@@ -162,7 +156,7 @@ impl Session {
                 && frames.incomplete_bytes() != partial.as_ref().map_or(0, RequestPermit::bytes)
             {
                 partial = None;
-                match self.port.request_budget.hold(frames.incomplete_bytes()) {
+                match self.port.requests.hold(frames.incomplete_bytes()) {
                     Ok(permit) => partial = Some(permit),
                     Err(problem) => end = Some(problem.into()),
                 }
@@ -191,7 +185,7 @@ impl Session {
                 },
             }
         }
-        let end = grpc::trailers(&end.unwrap_or_else(|| Status::ok("")));
+        let end = super::trailers(&end.unwrap_or_else(|| Status::ok("")));
         // Fails only if the client is gone.
         let _ = self.responses.send(Outgoing::End(end)).await;
     }
@@ -231,10 +225,10 @@ impl Session {
     ) -> ApiResult<(Bytes, ResponsePermit)> {
         let (port, connection) = (&self.port, &self.connection);
         port::check_incarnation(port.incarnation, call.incarnation)?;
-        let operation = grpc::require_operation(Operation::by_grpc_path(&call.method))?;
-        port.response_budget
+        let operation = super::require_operation(Operation::by_grpc_path(&call.method))?;
+        port.responses
             .admit(operation.has_small_response(), connection)?;
-        let _permit = port.request_budget.hold(call.request.len())?;
+        let _permit = port.requests.hold(call.request.len())?;
         let timeout = Some(call.timeout_ms).filter(|ms| *ms > 0);
         let deadline = Deadline::new(timeout.map(Duration::from_millis));
         let dispatcher = port
@@ -244,7 +238,7 @@ impl Session {
         let response = dispatcher.serve(operation, call.request, deadline);
         let response = port::with_timeout(response).await?;
         let permit = port
-            .response_budget
+            .responses
             .take(response.len(), operation.is_read(), connection)?;
         Ok((response.into(), permit))
     }
@@ -253,7 +247,7 @@ impl Session {
         let error = Bytes::copy_from_slice(Status::from(problem).details());
         let permit = self
             .port
-            .response_budget
+            .responses
             .take(error.len(), true, &self.connection);
         let response = CallAnswer {
             number,
@@ -351,11 +345,11 @@ mod tests {
 
     #[tokio::test]
     async fn an_idle_stream_has_no_unread_bytes() {
-        let (response_budget, connection) = (
+        let (responses, connection) = (
             ResponseBudget::default(),
             Arc::new(ConnectionState::default()),
         );
-        let Ok(permit) = response_budget.take(9, true, &connection) else {
+        let Ok(permit) = responses.take(9, true, &connection) else {
             panic!("there is room");
         };
         let (responses, ready) = mpsc::channel(1);
@@ -439,7 +433,7 @@ mod tests {
             Some((Ok::<_, Infallible>(call), coming))
         });
         let mut request = http::Request::post(frames::PATH)
-            .header(CONTENT_TYPE, grpc::MEDIA_TYPE)
+            .header(CONTENT_TYPE, crate::grpc::MEDIA_TYPE)
             .body(Body::from_stream(coming))
             .unwrap();
         request.extensions_mut().insert(connection.clone());

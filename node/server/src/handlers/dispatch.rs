@@ -128,12 +128,11 @@ impl Dispatcher {
         };
         let signature = Signature::parse(&head.headers)?;
         let body = body.as_ref().map_err(Problem::clone)?;
-        let token = Some(
-            self.authenticator
-                .verify_signature(&signature, head, body)?,
-        );
+        let token = self
+            .authenticator
+            .verify_signature(&signature, head, body)?;
         Ok(self.for_client(|| Credentials {
-            token,
+            token: Some(token),
             certificate: None,
         }))
     }
@@ -152,10 +151,8 @@ impl Dispatcher {
         let Some(row) = self.door.rules().and_then(|rules| rules.borrow().clone()) else {
             return Ok(None);
         };
-        let credentials = self
-            .credentials
-            .as_ref()
-            .ok_or_else(authorization_just_enabled)?;
+        let credentials = self.credentials.as_ref();
+        let credentials = credentials.ok_or_else(authorization_just_enabled)?;
         let caller = self.authenticator.identify(&row, credentials)?;
         Ok(Some((row, caller)))
     }
@@ -191,12 +188,7 @@ impl Dispatcher {
         let dispatcher = self.clone();
         let call = async move { (operation.serve)(&dispatcher, request, deadline).await };
         let served = AbortOnDropHandle::new(tokio::spawn(call)).await;
-        served.unwrap_or_else(|_| {
-            Err(Problem::new(
-                Reason::Internal,
-                "the request handler was aborted",
-            ))
-        })
+        served.unwrap_or_else(|_| Err(Problem::internal("the request handler was aborted")))
     }
 
     /// Runs an operation on a decoded request. `sent` has its new tasks as encoded, and the result includes the

@@ -64,9 +64,8 @@ fn or_new_id(id: String) -> String {
 }
 
 fn or_default<T: Default + PartialEq>(value: T, default: T) -> T {
-    if value == T::default() {
-        default
-    } else {
-        value
+    match value == T::default() {
+        true => default,
+        false => value,
     }
 }

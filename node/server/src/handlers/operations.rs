@@ -300,7 +300,7 @@ fn serve<Q: Call>(
 ) -> BoxFuture<'_, ApiResult<Vec<u8>>> {
     Box::pin(async move {
         let decoded = frames::decode::<Q>(request.clone())
-            .map_err(|malformed| Problem::field("message", format!("is malformed: {malformed}")))?;
+            .map_err(|malformed| Problem::malformed("message", malformed))?;
         let operation = Q::operation();
         let sent = unknown_fields::scan_request(operation.request, &request)?;
         drop(request);

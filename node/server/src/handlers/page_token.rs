@@ -83,11 +83,8 @@ fn decode(token: &str, scope: Vec<u8>) -> Option<Vec<u8>> {
 fn checksum(position: &[u8], scope: &[u8]) -> [u8; CHECKSUM_BYTES] {
     let mut hasher = blake3::Hasher::new();
     hasher.update(position).update(scope);
-    *hasher
-        .finalize()
-        .as_bytes()
-        .first_chunk()
-        .expect("a BLAKE3 hash has 32 bytes")
+    let hash = hasher.finalize();
+    *hash.as_bytes().first_chunk().expect("32 bytes")
 }
 
 fn tasks_scope(list: &List) -> Vec<u8> {

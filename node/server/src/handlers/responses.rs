@@ -5,7 +5,7 @@ use std::fmt;
 use taskstore_api::v1;
 
 use super::page_token;
-use crate::error::{ApiResult, Problem, Reason};
+use crate::error::{ApiResult, Problem};
 use service::request::{List, MemberView, Response};
 use state::command::{Created, Outcome, Rejection, Settled};
 use state::encoded::Encoded;
@@ -24,15 +24,14 @@ pub(crate) use expect_response;
 
 pub fn unexpected(response: &impl fmt::Debug) -> Problem {
     tracing::error!(?response, "unexpected response from the service");
-    Problem::new(Reason::Internal, "unexpected response from the service")
+    Problem::internal("unexpected response from the service")
 }
 
 fn one<T>(results: Vec<T>) -> ApiResult<T> {
     let mut results = results.into_iter();
     match (results.next(), results.next()) {
         (Some(result), None) => Ok(result),
-        _ => Err(Problem::new(
-            Reason::Internal,
+        _ => Err(Problem::internal(
             "unexpected number of results from the service",
         )),
     }

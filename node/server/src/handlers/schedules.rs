@@ -8,7 +8,7 @@ use super::operations::{MapResponse, Prepared};
 use super::page_token;
 use super::responses::expect_response;
 use super::{RequestContext, or_new_id, page_size};
-use crate::error::{ApiResult, Problem, Reason};
+use crate::error::{ApiResult, Problem};
 use limits::*;
 use service::request::{ListSchedules, Request, Response, Schedules};
 use service::schedules::next_tick::next_tick;
@@ -109,7 +109,7 @@ pub fn set(
         next_ms: 0,
     };
     Ok((change(Change::Set(set)), move |response| {
-        let missing = || Problem::new(Reason::Internal, "the service returned no schedule");
+        let missing = || Problem::internal("the service returned no schedule");
         let row = changed(response)?.ok_or_else(missing)?;
         Ok(to_proto(&request.namespace, &row))
     }))

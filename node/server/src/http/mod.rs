@@ -76,8 +76,8 @@ pub async fn serve(
             respond(StatusCode::OK, "application/octet-stream", value.into())
         }
         None => {
-            let render = JsonMessage::new(operation.response, &encoded, with_bytes);
-            let json = serde_json::to_vec(&render).expect("responses serialize to JSON");
+            let json = JsonMessage::new(operation.response, &encoded, with_bytes);
+            let json = serde_json::to_vec(&json).expect("responses serialize to JSON");
             respond(status(operation, &encoded), "application/json", json.into())
         }
     };

@@ -93,7 +93,7 @@ pub fn read_parameters(
             let out = &mut out;
             Scalar { field, out }.visit_str(item)
         });
-        read.map_err(|error| Problem::field(name, format!("is malformed: {error}")))?;
+        read.map_err(|error| Problem::malformed(name, error))?;
     }
     Ok(out)
 }

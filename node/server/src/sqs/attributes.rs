@@ -77,10 +77,9 @@ fn check(name: &str, value: String) -> SqsResult<Option<String>> {
         };
     }
     if let Some((_, values)) = FIFO_ONLY.iter().find(|one| one.0 == name) {
-        return if values.contains(&&*value) {
-            Ok(Some(value))
-        } else {
-            invalid()
+        return match values.contains(&&*value) {
+            true => Ok(Some(value)),
+            false => invalid(),
         };
     }
     if let Some((_, absent)) = UNSUPPORTED.iter().find(|one| one.0 == name) {

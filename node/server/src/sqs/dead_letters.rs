@@ -42,9 +42,7 @@ pub async fn move_all(
         let write = v1::WriteRequest {
             namespace: queue.location.namespace.clone(),
             effects: [settle, create]
-                .map(|effect| v1::Effect {
-                    effect: Some(effect),
-                })
+                .map(|it| v1::Effect { effect: Some(it) })
                 .into(),
             ..v1::WriteRequest::default()
         };

@@ -99,10 +99,9 @@ impl SqsError {
 
     pub fn into_response(self) -> Response {
         let (name, code, status) = self.code.row();
-        let side = if self.is_sender_fault() {
-            "Sender"
-        } else {
-            "Receiver"
+        let side = match self.is_sender_fault() {
+            true => "Sender",
+            false => "Receiver",
         };
         let body = json!({"__type": format!("com.amazonaws.sqs#{name}"), "message": self.message});
         let mut response = respond(body.to_string().into());

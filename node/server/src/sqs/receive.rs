@@ -98,10 +98,9 @@ pub async fn receive(ctx: &Context<'_>, request: Receive) -> SqsResult<Received>
             queues: vec![queue.location.queue.clone()],
             tasks_max: max as u32,
             wait_ms: wait.as_millis() as u64,
-            lease_ms: if visibility == 0 {
-                SHORT_LEASE_MS
-            } else {
-                visibility * 1_000
+            lease_ms: match visibility {
+                0 => SHORT_LEASE_MS,
+                seconds => seconds * 1_000,
             },
             claim_id: match ctx.invocation.as_str() {
                 "" => String::new(),

@@ -132,10 +132,7 @@ fn id(invocation: &str, index: usize) -> Uuid {
         return Uuid::now_v7();
     }
     let hash = blake3::hash(format!("{invocation} {index}").as_bytes());
-    let bytes = hash
-        .as_bytes()
-        .first_chunk()
-        .expect("a BLAKE3 hash has 32 bytes");
+    let bytes = hash.as_bytes().first_chunk().expect("32 bytes");
     Builder::from_random_bytes(*bytes).into_uuid()
 }
 
@@ -146,12 +143,7 @@ pub fn sequence(id: &str) -> Option<String> {
 }
 
 fn check_fifo(queue: &Queue, new: &SendEntry) -> SqsResult<()> {
-    if new
-        .message_group_id
-        .as_deref()
-        .unwrap_or_default()
-        .is_empty()
-    {
+    if new.message_group_id.as_deref().is_none_or(str::is_empty) {
         return Err(SqsError::missing("MessageGroupId"));
     }
     if new.message_deduplication_id.is_none() && queue.explicit(BY_CONTENT) != Some("true") {
@@ -219,12 +211,9 @@ fn prepare(queue: &Queue, new: SendEntry, id: Uuid) -> SqsResult<PreparedMessage
         return Err(too_long());
     }
     let now_ms = now_ms();
-    let after = |seconds: u64| {
-        if seconds == 0 {
-            0
-        } else {
-            now_ms + seconds * 1_000
-        }
+    let after = |seconds: u64| match seconds {
+        0 => 0,
+        _ => now_ms + seconds * 1_000,
     };
     let task = v1::NewTask {
         id,
@@ -283,9 +272,7 @@ async fn send_deduplicated(
             condition: Some(is_new),
         }],
         effects: [marker, create]
-            .map(|effect| v1::Effect {
-                effect: Some(effect),
-            })
+            .map(|it| v1::Effect { effect: Some(it) })
             .into(),
         ..v1::WriteRequest::default()
     };

@@ -146,10 +146,8 @@ async fn delete_all(
     let mut errors = settle(ctx, actions.collect()).await?;
     let stale = handles.into_iter().zip(&mut errors);
     let stale = stale.filter_map(|(handle, error)| {
-        let problem = error
-            .as_mut()
-            .ok()?
-            .take_if(|problem| problem.reason == Reason::LeaseLost);
+        let problem = error.as_mut().ok()?;
+        let problem = problem.take_if(|problem| problem.reason == Reason::LeaseLost);
         problem.and(Some((handle.ok()?.id, error)))
     });
     let (ids, stale): (Vec<_>, Vec<_>) = stale.unzip();

@@ -147,10 +147,7 @@ fn body_hash(conditions: &[Condition], effects: &[Effect]) -> [u8; 16] {
         postcard::to_io(&of_one, &mut hasher).expect("plain values always encode");
     }
     let hash = hasher.finalize();
-    *hash
-        .as_bytes()
-        .first_chunk()
-        .expect("a BLAKE3 hash has 32 bytes")
+    *hash.as_bytes().first_chunk().expect("32 bytes")
 }
 
 fn empty_oneof(at: Fields, message: &str) -> Invalid {
@@ -270,12 +267,8 @@ pub fn held(at: Fields, lease: Option<v1::Lease>) -> ApiResult<(Name, Held)> {
 /// Extends a record lease.
 pub fn extend(namespace: Name, held: Held, lease_ms: u64) -> Command {
     let effect = Effect::Extend(ExtendLease { held, lease_ms });
-    Command::Write(transaction(
-        namespace,
-        String::new(),
-        Vec::new(),
-        vec![effect],
-    ))
+    let write = transaction(namespace, String::new(), Vec::new(), vec![effect]);
+    Command::Write(write)
 }
 
 /// Releases a record lease. The request id is derived from the lease, which makes the release idempotent.
@@ -299,21 +292,14 @@ fn outcome(response: Response) -> ApiResult<Result<Written, Refused>> {
 
 pub fn written(response: Response) -> ApiResult<v1::WriteResponse> {
     let written = outcome(response)?.map_err(|failed| {
-        let problem = Problem::from(failed.why);
-        match failed.at {
-            None => problem,
-            Some(at) => {
-                let at = match at {
-                    Part::Condition(index) => format!("conditions[{index}]"),
-                    Part::Effect(index) => format!("effects[{index}]"),
-                };
-                Problem {
-                    detail: format!("{at}: {}", problem.detail),
-                    ..problem
-                }
-                .with("field", at)
-            }
-        }
+        let mut problem = Problem::from(failed.why);
+        let at = match failed.at {
+            None => return problem,
+            Some(Part::Condition(index)) => format!("conditions[{index}]"),
+            Some(Part::Effect(index)) => format!("effects[{index}]"),
+        };
+        problem.detail = format!("{at}: {}", problem.detail);
+        problem.with("field", at)
     })?;
     Ok(v1::WriteResponse {
         done: written.done,
