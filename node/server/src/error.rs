@@ -1,181 +1,198 @@
-//! The one table of errors. It says what a client sees for everything that can go wrong, in both protocols.
+//! The table of error reasons, and the conversion of every internal error to one. Each protocol renders a [`Problem`]
+//! in its own format.
 
-use std::time::Duration;
+use std::fmt::Display;
 
-use axum::response::{IntoResponse, Response as HttpResponse};
-use http::header::{ACCEPT_ENCODING, ALLOW, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
-use http::{HeaderName, HeaderValue, StatusCode};
-use prost::Message as _;
-use serde_json::{Map, Value};
+use http::StatusCode;
 use taskstore_api::v1;
-use tonic::{Code, Status};
-use tonic_types::{ErrorDetails, StatusExt};
+use tonic::Code;
 
-use super::json::Shown;
-use super::protocol;
+use limits::KEY_BYTES_MAX;
 use service::request::{Error, UnavailableCause};
 use state::command::{Limit, Rejection, TaskState};
-use state::validate::Invalid;
+use state::validate::{Invalid, shortened};
 
 /// The `domain` of every `ErrorInfo`.
 pub const DOMAIN: &str = "taskstore.dev";
 
-/// Makes an enum of the table's rows.
-macro_rules! cases {
-    ($($(#[$doc:meta])* $case:ident: $code:ident, $status:literal, $reason:literal, $title:literal;)+) => {
+/// Error texts may quote the request, so they are cut to these lengths.
+pub const DETAIL_BYTES_MAX: usize = 512;
+const FIELD_BYTES_MAX: usize = 128;
+
+/// Each row is `Variant: gRPC code, HTTP status, reason, title`.
+macro_rules! reasons {
+    ($($(#[$doc:meta])* $reason:ident: $code:ident, $status:literal, $name:literal, $title:literal;)+) => {
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        pub enum Case {
-            $($(#[$doc])* $case,)+
+        pub enum Reason {
+            $($(#[$doc])* $reason,)+
         }
 
-        impl Case {
-            fn row(self) -> (Code, u16, &'static str, &'static str) {
+        impl Reason {
+            fn parse(text: &str) -> Option<Reason> {
+                match text {
+                    $($name => Some(Reason::$reason),)+
+                    _ => None,
+                }
+            }
+
+            pub(crate) fn row(self) -> (Code, u16, &'static str, &'static str) {
                 match self {
-                    $(Case::$case => (Code::$code, $status, $reason, $title),)+
+                    $(Reason::$reason => (Code::$code, $status, $name, $title),)+
                 }
             }
         }
     };
 }
 
-cases! {
-    InvalidField: InvalidArgument, 400, "INVALID_FIELD", "a field is malformed or out of bounds";
-    TooLarge: InvalidArgument, 413, "TOO_LARGE", "larger than the store takes";
-    PageTokenInvalid: InvalidArgument, 400, "PAGE_TOKEN_INVALID", "not a page token of this list";
-    IdTooOld: InvalidArgument, 400, "ID_TOO_OLD", "the time in the id is too long ago";
-    TaskNotFound: NotFound, 404, "TASK_NOT_FOUND", "no such task";
-    Duplicate: AlreadyExists, 409, "DUPLICATE", "the id is taken by another task";
-    LeaseLost: FailedPrecondition, 409, "LEASE_LOST", "the lease is no longer held";
-    QueueFull: ResourceExhausted, 429, "QUEUE_FULL", "the store is full";
-    Quota: ResourceExhausted, 429, "QUOTA", "too much work in flight";
+reasons! {
+    InvalidField: InvalidArgument, 400, "INVALID_FIELD", "invalid field";
+    TooLarge: InvalidArgument, 413, "TOO_LARGE", "request too large";
+    PageTokenInvalid: InvalidArgument, 400, "PAGE_TOKEN_INVALID", "invalid page token";
+    IdTooOld: InvalidArgument, 400, "ID_TOO_OLD", "the timestamp in the id is too old";
+    TaskNotFound: NotFound, 404, "TASK_NOT_FOUND", "task not found";
+    Duplicate: AlreadyExists, 409, "DUPLICATE", "a different task has this id";
+    LeaseLost: FailedPrecondition, 409, "LEASE_LOST", "lease lost";
+    QueueFull: ResourceExhausted, 429, "QUEUE_FULL", "the queue or store is full";
+    Quota: ResourceExhausted, 429, "QUOTA", "too many requests";
     DiskHighWater: ResourceExhausted, 507, "DISK_HIGH_WATER", "a voter's disk is nearly full";
-    FeatureNotActive: Unimplemented, 501, "FEATURE_NOT_ACTIVE", "not active in this cluster";
-    TaskDiscarded: AlreadyExists, 409, "TASK_DISCARDED", "the task was there already, and was discarded";
-    TaskCancelled: AlreadyExists, 409, "TASK_CANCELLED", "the task was there already, and was cancelled";
-    WrongState: FailedPrecondition, 409, "WRONG_STATE", "the state of the task does not allow it";
-    PayloadGone: FailedPrecondition, 409, "PAYLOAD_GONE", "the store no longer has the payload";
-    NoLeader: Unavailable, 503, "NO_LEADER", "no leader; nothing was done";
-    NotReady: Unavailable, 503, "NOT_READY", "not ready; nothing was done";
-    OutcomeUnknown: DeadlineExceeded, 504, "OUTCOME_UNKNOWN", "it may or may not have been done";
-    RequestIdReused: InvalidArgument, 422, "REQUEST_ID_REUSED", "the request id belongs to another write";
-    NotANumber: FailedPrecondition, 409, "NOT_A_NUMBER", "the value is no decimal number";
-    Compacted: OutOfRange, 410, "COMPACTED", "changes since that revision are no longer known";
-    /// HTTP only, as are the next two: the record of the path does not exist.
-    RecordNotFound: NotFound, 404, "RECORD_NOT_FOUND", "no such record";
-    RevisionMismatch: FailedPrecondition, 412, "REVISION_MISMATCH", "the record has changed; nothing was done";
-    LeaseHeld: FailedPrecondition, 409, "LEASE_HELD", "another holder has leased the record; nothing was done";
-    ScheduleNotFound: NotFound, 404, "SCHEDULE_NOT_FOUND", "no such schedule";
-    /// The caller has seen a later incarnation than this member's.
-    WrongIncarnation: FailedPrecondition, 421, "WRONG_INCARNATION", "a member of an earlier incarnation; nothing was done";
-    /// A browser sent it for another site than the store's page, or to a name that may be that of a website.
-    OtherSite: PermissionDenied, 403, "OTHER_SITE", "sent for another site; nothing was done";
-    TokenMissing: Unauthenticated, 401, "TOKEN_MISSING", "the store has to know who calls; nothing was done";
-    TokenExpired: Unauthenticated, 401, "TOKEN_EXPIRED", "the token has ended; nothing was done";
-    TokenInvalid: Unauthenticated, 401, "TOKEN_INVALID", "the token is refused; nothing was done";
-    /// No rule of the store allows it.
-    NotAllowed: PermissionDenied, 403, "NOT_ALLOWED", "no rule of the store allows it; nothing was done";
-    /// HTTP only: nothing is served under this path.
-    PathNotFound: Unimplemented, 404, "PATH_NOT_FOUND", "nothing is served here";
-    /// HTTP only: the path does not accept this method.
-    MethodNotAllowed: Unimplemented, 405, "METHOD_NOT_ALLOWED", "the path does not accept this method";
-    /// HTTP only: the body is compressed.
-    BodyCompressed: Unimplemented, 415, "BODY_COMPRESSED", "the store takes no compressed body";
-    /// A defect of the store itself.
-    Internal: Internal, 500, "INTERNAL", "a defect of the store";
+    FeatureNotActive: Unimplemented, 501, "FEATURE_NOT_ACTIVE", "feature not available";
+    TaskDiscarded: AlreadyExists, 409, "TASK_DISCARDED", "the task already exists and was discarded";
+    TaskCancelled: AlreadyExists, 409, "TASK_CANCELLED", "the task already exists and was cancelled";
+    WrongState: FailedPrecondition, 409, "WRONG_STATE", "not allowed in the current state";
+    PayloadGone: FailedPrecondition, 409, "PAYLOAD_GONE", "the payload is no longer stored";
+    NoLeader: Unavailable, 503, "NO_LEADER", "no leader";
+    NotReady: Unavailable, 503, "NOT_READY", "member not ready";
+    OutcomeUnknown: DeadlineExceeded, 504, "OUTCOME_UNKNOWN", "the request may or may not have been applied";
+    RequestIdReused: InvalidArgument, 422, "REQUEST_ID_REUSED", "a different transaction has this request id";
+    NotANumber: FailedPrecondition, 409, "NOT_A_NUMBER", "the value is not a decimal number";
+    Compacted: OutOfRange, 410, "COMPACTED", "the revision has been compacted";
+    /// HTTP only, as are the next two.
+    RecordNotFound: NotFound, 404, "RECORD_NOT_FOUND", "record not found";
+    RevisionMismatch: FailedPrecondition, 412, "REVISION_MISMATCH", "revision mismatch";
+    LeaseHeld: FailedPrecondition, 409, "LEASE_HELD", "the record is leased by another holder";
+    ScheduleNotFound: NotFound, 404, "SCHEDULE_NOT_FOUND", "schedule not found";
+    /// The client has seen a later incarnation than this member's.
+    WrongIncarnation: FailedPrecondition, 421, "WRONG_INCARNATION", "the member belongs to an earlier incarnation";
+    /// A cross-site or DNS rebinding request from a browser.
+    OtherSite: PermissionDenied, 403, "OTHER_SITE", "cross-site request rejected";
+    TokenMissing: Unauthenticated, 401, "TOKEN_MISSING", "authentication required";
+    TokenExpired: Unauthenticated, 401, "TOKEN_EXPIRED", "token expired";
+    TokenInvalid: Unauthenticated, 401, "TOKEN_INVALID", "invalid token";
+    NotAllowed: PermissionDenied, 403, "NOT_ALLOWED", "permission denied";
+    PathNotFound: Unimplemented, 404, "PATH_NOT_FOUND", "path not found";
+    /// HTTP only, as is the next one.
+    MethodNotAllowed: Unimplemented, 405, "METHOD_NOT_ALLOWED", "method not allowed";
+    BodyCompressed: Unimplemented, 415, "BODY_COMPRESSED", "compressed bodies are not supported";
+    Internal: Internal, 500, "INTERNAL", "internal error";
 }
 
-impl Case {
+impl Reason {
     pub fn code(self) -> Code {
         self.row().0
     }
 
     pub fn status(self) -> StatusCode {
-        StatusCode::from_u16(self.row().1).expect("the table holds valid statuses")
+        StatusCode::from_u16(self.row().1).expect("the table has valid status codes")
     }
 
-    pub fn reason(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         self.row().2
     }
 }
 
-/// An error on its way to a client. `facts` name the field, limit or id at fault, for programs.
+pub type ApiResult<T> = Result<T, Problem>;
+
+/// An error for a client, named after the problem details of RFC 9457. `metadata` identifies the offending field, limit
+/// or id in machine-readable form.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Problem {
-    pub case: Case,
+    pub reason: Reason,
     pub detail: String,
-    pub facts: Vec<(&'static str, String)>,
+    pub metadata: Vec<(&'static str, String)>,
     pub retry_after_ms: Option<u64>,
-    /// The record that stood in the way. Only HTTP shows it.
+    /// The conflicting record. Only HTTP reports it.
     pub record: Option<Box<v1::Record>>,
 }
 
 impl Problem {
-    pub fn new(case: Case, detail: impl Into<String>) -> Problem {
+    pub fn new(reason: Reason, detail: impl Into<String>) -> Problem {
         Problem {
-            case,
-            detail: detail.into(),
-            facts: Vec::new(),
+            reason,
+            detail: shortened(detail.into(), DETAIL_BYTES_MAX),
+            metadata: Vec::new(),
             retry_after_ms: None,
             record: None,
         }
     }
 
-    /// Returns the error for an invalid field. `bound` is the rule that the field breaks, worded to follow
-    /// the field's name.
+    /// `bound` is the violated constraint, worded to follow the field name: "must be 0 to 9".
     pub fn field(field: impl Into<String>, bound: impl Into<String>) -> Problem {
-        Problem::of_field(Case::InvalidField, field.into(), bound.into())
+        Problem::for_field(Reason::InvalidField, field.into(), bound.into())
+    }
+
+    pub fn malformed(field: impl Into<String>, cause: impl Display) -> Problem {
+        Problem::field(field, format!("is malformed: {cause}"))
+    }
+
+    pub fn internal(detail: &str) -> Problem {
+        Problem::new(Reason::Internal, detail)
     }
 
     pub fn too_large(field: impl Into<String>, bound: impl Into<String>) -> Problem {
-        Problem::of_field(Case::TooLarge, field.into(), bound.into())
+        Problem::for_field(Reason::TooLarge, field.into(), bound.into())
     }
 
-    fn of_field(case: Case, field: String, bound: String) -> Problem {
-        Problem::new(case, format!("{field} {bound}"))
-            .fact("field", field)
-            .fact("bound", bound)
+    fn for_field(reason: Reason, field: String, bound: String) -> Problem {
+        let field = shortened(field, FIELD_BYTES_MAX);
+        let bound = shortened(bound, DETAIL_BYTES_MAX - FIELD_BYTES_MAX - 1);
+        Problem::new(reason, format!("{field} {bound}"))
+            .with("field", field)
+            .with("bound", bound)
     }
 
-    pub fn fact(mut self, name: &'static str, value: impl ToString) -> Problem {
-        self.facts.push((name, value.to_string()));
+    pub fn with(mut self, name: &'static str, value: impl ToString) -> Problem {
+        // The longest value that a client needs in full is a record key.
+        let value = shortened(value.to_string(), KEY_BYTES_MAX);
+        self.metadata.push((name, value));
         self
     }
 
-    pub(super) fn retry_after_ms(mut self, retry_after_ms: u64) -> Problem {
+    pub(crate) fn retry_after_ms(mut self, retry_after_ms: u64) -> Problem {
         self.retry_after_ms = Some(retry_after_ms);
         self
     }
 
-    /// Names the bound at which the store is.
-    fn over(self, bound: String) -> Problem {
-        self.fact("bound", bound).retry_after_ms(FULL_RETRY_MS)
+    fn with_limit(self, bound: String) -> Problem {
+        self.with("bound", bound).retry_after_ms(FULL_RETRY_MS)
     }
 
-    /// Returns the error for something that is compressed.
-    pub fn compressed(case: Case, what: &str) -> Problem {
-        let detail = format!("{what} is compressed, and the store takes only what is not");
-        Problem::new(case, detail).fact(ACCEPTED, "identity")
+    pub fn compressed(reason: Reason, what: &str) -> Problem {
+        let detail = format!("{what} is compressed, which the store does not support");
+        Problem::new(reason, detail).with(ACCEPT_ENCODING_KEY, "identity")
     }
 
-    /// Converts the error to the result of one item of a batch.
+    /// Converts the error to the result of a batch item.
     pub fn into_item(self) -> v1::ItemError {
         v1::ItemError {
-            code: self.case.code() as i32,
-            reason: self.case.reason().to_owned(),
+            code: self.reason.code() as i32,
+            reason: self.reason.as_str().to_owned(),
             message: self.detail,
         }
     }
 }
 
-/// The fact that tells a caller what it can send instead of something compressed.
-const ACCEPTED: &str = "accept_encoding";
-/// Facts that are headers of HTTP, too.
-const IN_HEADERS: [(&str, HeaderName); 2] = [("allow", ALLOW), (ACCEPTED, ACCEPT_ENCODING)];
+/// The metadata key for the encodings that the store accepts.
+pub(crate) const ACCEPT_ENCODING_KEY: &str = "accept_encoding";
 
-/// Retry advice for a request that was refused because of a full disk, in milliseconds.
 const DISK_RETRY_MS: u64 = 5_000;
-/// The same for a request that was refused because of a bound.
 const FULL_RETRY_MS: u64 = 1_000;
+
+impl From<v1::ItemError> for Problem {
+    fn from(error: v1::ItemError) -> Problem {
+        let reason = Reason::parse(&error.reason).unwrap_or(Reason::Internal);
+        Problem::new(reason, error.message)
+    }
+}
 
 impl From<Invalid> for Problem {
     fn from(invalid: Invalid) -> Problem {
@@ -189,7 +206,7 @@ impl From<Invalid> for Problem {
 impl From<Error> for Problem {
     fn from(error: Error) -> Problem {
         let detail = error.to_string();
-        let of = |case| Problem::new(case, detail);
+        let problem = |reason| Problem::new(reason, detail);
         match error {
             Error::Rejected(rejection) => rejection.into(),
             Error::Unavailable {
@@ -197,23 +214,23 @@ impl From<Error> for Problem {
                 retry_after_ms,
                 ..
             } => {
-                let case = match cause {
-                    UnavailableCause::NoLeader => Case::NoLeader,
-                    UnavailableCause::NotReady => Case::NotReady,
+                let reason = match cause {
+                    UnavailableCause::NoLeader => Reason::NoLeader,
+                    UnavailableCause::NotReady => Reason::NotReady,
                 };
-                of(case).retry_after_ms(retry_after_ms)
+                problem(reason).retry_after_ms(retry_after_ms)
             }
             Error::Overloaded {
                 bound,
                 retry_after_ms,
             } => {
-                let problem = of(Case::Quota).fact("bound", bound);
+                let problem = problem(Reason::Quota).with("bound", bound);
                 problem.retry_after_ms(retry_after_ms)
             }
-            Error::DiskHighWater => of(Case::DiskHighWater).retry_after_ms(DISK_RETRY_MS),
-            Error::OutcomeUnknown { .. } => of(Case::OutcomeUnknown),
-            Error::TooLarge { bound } => of(Case::TooLarge).fact("bound", bound),
-            Error::Compacted => of(Case::Compacted),
+            Error::DiskHighWater => problem(Reason::DiskHighWater).retry_after_ms(DISK_RETRY_MS),
+            Error::OutcomeUnknown { .. } => problem(Reason::OutcomeUnknown),
+            Error::TooLarge { bound } => problem(Reason::TooLarge).with("bound", bound),
+            Error::Compacted => problem(Reason::Compacted),
         }
     }
 }
@@ -221,126 +238,60 @@ impl From<Error> for Problem {
 impl From<Rejection> for Problem {
     fn from(rejection: Rejection) -> Problem {
         let detail = rejection.to_string();
-        let of = |case| Problem::new(case, detail);
+        let problem = |reason| Problem::new(reason, detail);
         match rejection {
-            Rejection::Duplicate { id } => of(Case::Duplicate).fact("id", id),
-            Rejection::TaskNotFound { id } => of(Case::TaskNotFound).fact("id", id),
-            Rejection::LeaseLost { id } => of(Case::LeaseLost).fact("id", id),
-            Rejection::IdTooOld { id } => of(Case::IdTooOld).fact("id", id),
-            Rejection::PayloadGone { id } => of(Case::PayloadGone).fact("id", id),
-            Rejection::ParentStarted { id } => of(Case::WrongState).fact("id", id),
+            Rejection::Duplicate { id } => problem(Reason::Duplicate).with("id", id),
+            Rejection::TaskNotFound { id } => problem(Reason::TaskNotFound).with("id", id),
+            Rejection::LeaseLost { id } => problem(Reason::LeaseLost).with("id", id),
+            Rejection::IdTooOld { id } => problem(Reason::IdTooOld).with("id", id),
+            Rejection::PayloadGone { id } => problem(Reason::PayloadGone).with("id", id),
+            Rejection::ParentStarted { id } => problem(Reason::WrongState).with("id", id),
             Rejection::GivenUp { id, state } => match state {
-                TaskState::Cancelled => of(Case::TaskCancelled).fact("id", id),
-                _ => of(Case::TaskDiscarded).fact("id", id),
+                TaskState::Cancelled => problem(Reason::TaskCancelled).with("id", id),
+                _ => problem(Reason::TaskDiscarded).with("id", id),
             },
-            Rejection::WrongState { id, state } => {
-                of(Case::WrongState).fact("id", id).fact("state", state)
-            }
-            Rejection::RecordLeaseLost { key } => of(Case::LeaseLost).fact("key", key),
-            Rejection::NotANumber { key } => of(Case::NotANumber).fact("key", key),
+            Rejection::WrongState { id, state } => problem(Reason::WrongState)
+                .with("id", id)
+                .with("state", state),
+            Rejection::RecordLeaseLost { key } => problem(Reason::LeaseLost).with("key", key),
+            Rejection::NotANumber { key } => problem(Reason::NotANumber).with("key", key),
             Rejection::RequestIdReused { request_id } => {
-                of(Case::RequestIdReused).fact("request_id", request_id)
+                problem(Reason::RequestIdReused).with("request_id", request_id)
             }
-            Rejection::QueueInUse { queue, .. } => of(Case::WrongState).fact("queue", queue),
-            Rejection::ScheduleNotFound { name } => of(Case::ScheduleNotFound).fact("name", name),
+            Rejection::QueueInUse { queue, .. } => problem(Reason::WrongState).with("queue", queue),
+            Rejection::ScheduleNotFound { name } => {
+                problem(Reason::ScheduleNotFound).with("name", name)
+            }
             Rejection::FeatureNotActive { level } => {
-                of(Case::FeatureNotActive).fact("level", level)
+                problem(Reason::FeatureNotActive).with("level", level)
             }
             Rejection::Contradiction { .. } | Rejection::ChangedTwice { .. } => {
-                of(Case::InvalidField)
+                problem(Reason::InvalidField)
             }
-            Rejection::Full { bound } => of(Case::QueueFull).over(bound),
-            Rejection::Quota { bound } => of(Case::Quota).over(bound),
+            Rejection::Full { bound } => problem(Reason::QueueFull).with_limit(bound),
+            Rejection::Quota { bound } => problem(Reason::Quota).with_limit(bound),
             Rejection::AtLimit { limit, most } => {
-                let case = match limit {
-                    Limit::WriteBytes => Case::Quota,
-                    _ => Case::QueueFull,
+                let reason = match limit {
+                    Limit::WriteBytes => Reason::Quota,
+                    _ => Reason::QueueFull,
                 };
-                of(case).over(format!("{most} {}", limit.words()))
+                problem(reason).with_limit(format!("{most} {}", limit.words()))
             }
-            Rejection::NotAllowed(denial) => of(Case::NotAllowed)
-                .fact("caller", denial.caller)
-                .fact("right", denial.right)
-                .fact("scope", denial.scope),
+            Rejection::NotAllowed(denial) => problem(Reason::NotAllowed)
+                .with("caller", denial.caller)
+                .with("right", denial.right)
+                .with("scope", denial.scope),
         }
-    }
-}
-
-impl From<Problem> for Status {
-    fn from(problem: Problem) -> Status {
-        let mut details = ErrorDetails::new();
-        let facts: std::collections::HashMap<String, String> = problem
-            .facts
-            .iter()
-            .map(|(name, value)| ((*name).to_owned(), value.clone()))
-            .collect();
-        if problem.case == Case::InvalidField
-            && let (Some(field), Some(bound)) = (facts.get("field"), facts.get("bound"))
-        {
-            details.add_bad_request_violation(field, bound);
-        }
-        let accepted = facts
-            .get(ACCEPTED)
-            .and_then(|accepted| accepted.parse().ok());
-        details.set_error_info(problem.case.reason(), DOMAIN, facts);
-        if let Some(retry_after_ms) = problem.retry_after_ms {
-            details.set_retry_info(Some(Duration::from_millis(retry_after_ms)));
-        }
-        let mut status = Status::with_error_details(problem.case.code(), problem.detail, details);
-        if let Some(accepted) = accepted {
-            // Clients that compress look here for what else they can send.
-            let metadata = status.metadata_mut();
-            metadata.insert("grpc-accept-encoding", accepted);
-        }
-        status
-    }
-}
-
-/// The answer follows RFC 9457. The facts are members of the JSON object beside the standard ones.
-impl IntoResponse for Problem {
-    fn into_response(self) -> HttpResponse {
-        let (_, status, reason, title) = self.case.row();
-        let in_headers = self.facts.iter().filter_map(|(fact, value)| {
-            let (_, header) = IN_HEADERS.into_iter().find(|(name, _)| name == fact)?;
-            Some((header, HeaderValue::from_str(value).ok()?))
-        });
-        let in_headers: Vec<_> = in_headers.collect();
-        let mut body = Map::new();
-        body.insert("type".into(), format!("tag:{DOMAIN},2026:{reason}").into());
-        body.insert("title".into(), title.into());
-        body.insert("status".into(), status.into());
-        body.insert("detail".into(), self.detail.into());
-        body.insert("reason".into(), reason.into());
-        for (name, value) in self.facts {
-            body.insert(name.into(), value.into());
-        }
-        if let Some(record) = self.record {
-            let encoded = record.encode_to_vec();
-            let shown = Shown::new(protocol::message("Record"), &encoded, true);
-            let shown = serde_json::to_value(shown).expect("records hold nothing that JSON cannot");
-            body.insert("record".into(), shown);
-        }
-        let mut response = HttpResponse::new(Value::Object(body).to_string().into());
-        *response.status_mut() = self.case.status();
-        let headers = response.headers_mut();
-        headers.insert(
-            CONTENT_TYPE,
-            HeaderValue::from_static("application/problem+json"),
-        );
-        headers.extend(in_headers);
-        if self.case.status() == StatusCode::UNAUTHORIZED {
-            headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
-        }
-        if let Some(retry_after_ms) = self.retry_after_ms {
-            // The header counts whole seconds, and 0 would make all clients retry at once.
-            headers.insert(RETRY_AFTER, retry_after_ms.div_ceil(1_000).max(1).into());
-        }
-        response
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use axum::response::IntoResponse;
+    use http::header::{CONTENT_TYPE, RETRY_AFTER};
+    use tonic::Status;
+    use tonic_types::StatusExt;
+
     use super::*;
     use state::id::TaskId;
 
@@ -349,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn every_error_of_the_service_has_its_row() {
+    fn service_errors_map_to_their_code_status_and_reason() {
         let unavailable = |cause| Error::Unavailable {
             cause,
             reason: "r".into(),
@@ -401,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_field_is_named_with_its_bound_in_both_protocols() {
+    fn an_invalid_field_error_names_the_field_and_constraint() {
         let problem = Problem::field("tasks[3].priority", "must be 0 to 9");
         let grpc = Status::from(problem.clone());
         assert_eq!(grpc.message(), "tasks[3].priority must be 0 to 9");
@@ -414,6 +365,9 @@ mod tests {
             details.bad_request().unwrap().field_violations[0].field,
             "tasks[3].priority"
         );
-        assert_eq!(problem.facts[0], ("field", "tasks[3].priority".to_owned()));
+        assert_eq!(
+            problem.metadata[0],
+            ("field", "tasks[3].priority".to_owned())
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! Reads values that are no messages, in every form that protobuf's mapping knows.
+//! Reads scalar values in every form that the protobuf JSON mapping accepts.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use serde::de::{Error, Unexpected, Visitor};
 use super::wire::{self, Value};
 use crate::protocol::{Field, Kind};
 
-/// The largest number up to which JSON with a decimal point is exact.
+/// 2^53. Above it, an `f64` cannot represent every integer.
 const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
 
 const PADDING: GeneralPurposeConfig =
@@ -18,7 +18,6 @@ const PADDING: GeneralPurposeConfig =
 const STANDARD: GeneralPurpose = GeneralPurpose::new(&base64::alphabet::STANDARD, PADDING);
 const URL_SAFE: GeneralPurpose = GeneralPurpose::new(&base64::alphabet::URL_SAFE, PADDING);
 
-/// A value that is no message.
 pub struct Scalar<'a> {
     pub field: &'static Field,
     pub out: &'a mut Vec<u8>,
@@ -37,11 +36,11 @@ impl Visitor<'_> for Scalar<'_> {
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.field.kind {
             Kind::Text => f.write_str("a string"),
-            Kind::Bytes { plain } => write!(f, "a string of Base64, or plain JSON as {plain}"),
+            Kind::Bytes { plain } => write!(f, "a Base64 string, or plain JSON as {plain}"),
             Kind::Flag => f.write_str("true or false"),
-            Kind::Number { max } => write!(f, "a whole number from 0 to {max}"),
-            Kind::Signed => write!(f, "a whole number from {} to {}", i64::MIN, i64::MAX),
-            Kind::Token => f.write_str("a string of decimal digits that fit 64 bits"),
+            Kind::Number { max } => write!(f, "an integer from 0 to {max}"),
+            Kind::Signed => write!(f, "an integer from {} to {}", i64::MIN, i64::MAX),
+            Kind::Token => f.write_str("a string of decimal digits that fits in 64 bits"),
             Kind::Name(names) => write!(f, "one of {}", names.all().join(", ")),
             Kind::Message(_) => f.write_str("an object"),
         }

@@ -1,34 +1,34 @@
-//! Moves messages that were received too often into the queue for dead letters.
+//! Moves messages that exceed `maxReceiveCount` to the dead-letter queue.
 
 use taskstore_api::v1;
 use uuid::Uuid;
 
-use super::fault::Fault;
-use super::place::{Ask, Place};
-use super::queue::Queue;
-use super::settle::Handle;
-use crate::error::Case;
+use super::context::{Context, QueueRef};
+use super::error::SqsResult;
+use super::queue_record::Queue;
+use super::settle::ReceiptHandle;
+use crate::error::Reason;
 
-/// Completes each task and creates another one in the target, both or neither.
-pub async fn bury(
-    ask: &Ask<'_>,
+/// Completes each task and creates its copy in `target`, in one transaction per message.
+pub async fn move_all(
+    ctx: &Context<'_>,
     queue: &Queue,
-    target: &Place,
+    target: &QueueRef,
     dead: Vec<v1::ClaimedTask>,
-) -> Result<(), Fault> {
-    use v1::effect::Effect as Do;
+) -> SqsResult<()> {
+    use v1::effect::Effect;
     for claimed in dead {
         let Some(task) = claimed.task else {
             continue;
         };
         let complete = v1::CompleteRequest {
-            lease: Handle::new(claimed.lease_token, &task.id).lease(queue),
+            lease: ReceiptHandle::new(claimed.lease_token, &task.id).lease(queue),
             ..v1::CompleteRequest::default()
         };
-        let settle = Do::Settle(v1::Settle {
+        let settle = Effect::Settle(v1::Settle {
             action: Some(v1::settle::Action::Complete(complete)),
         });
-        let create = Do::Create(v1::CreateTask {
+        let create = Effect::Create(v1::CreateTask {
             queue: target.queue.clone(),
             task: Some(v1::NewTask {
                 id: Uuid::now_v7().to_string(),
@@ -40,17 +40,15 @@ pub async fn bury(
             }),
         });
         let write = v1::WriteRequest {
-            namespace: queue.place.namespace.clone(),
+            namespace: queue.location.namespace.clone(),
             effects: [settle, create]
-                .map(|effect| v1::Effect {
-                    effect: Some(effect),
-                })
+                .map(|it| v1::Effect { effect: Some(it) })
                 .into(),
             ..v1::WriteRequest::default()
         };
-        match ask.call(write).await {
-            // Somebody else has the message by now.
-            Err(problem) if problem.case == Case::LeaseLost => {}
+        match ctx.call(write).await {
+            // Another consumer has received the message since.
+            Err(problem) if problem.reason == Reason::LeaseLost => {}
             written => {
                 written?;
             }

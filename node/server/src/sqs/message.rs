@@ -1,5 +1,5 @@
-//! A message as the payload of a task. The payload of most messages is their body, as other clients expect it. One with
-//! attributes is JSON that holds both, and its content type says so.
+//! Encodes a message as a task payload. Without attributes the payload is just the body, which other clients can read.
+//! Otherwise it is a JSON envelope with its own content type.
 
 use std::collections::BTreeMap;
 
@@ -11,15 +11,15 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use taskstore_api::v1::Task;
 
-use super::fault::Fault;
-use crate::callers::signature::hex;
+use super::error::{SqsError, SqsResult};
+use crate::auth::sigv4::hex;
 
 const WITH_ATTRIBUTES: &str = "application/vnd.taskstore.sqs+json";
 const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
 const ATTRIBUTES_MAX: usize = 10;
 
-/// Attributes by name. Digests take them in this order.
+/// Sorted by name, as the MD5 digest requires.
 pub type Attributes = BTreeMap<String, Attribute>;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -28,7 +28,7 @@ pub struct Attribute {
     pub data_type: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub string_value: Option<String>,
-    /// The bytes, in Base64.
+    /// Base64.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub binary_value: Option<String>,
 }
@@ -38,7 +38,7 @@ pub struct Message {
     pub body: String,
     #[serde(default, skip_serializing_if = "Attributes::is_empty")]
     pub attributes: Attributes,
-    /// Attributes that the services of Amazon add, such as the header of a trace.
+    /// System attributes, such as `AWSTraceHeader`.
     #[serde(default, skip_serializing_if = "Attributes::is_empty")]
     pub system: Attributes,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -56,7 +56,7 @@ impl Attribute {
 }
 
 impl Message {
-    /// Returns the payload of a task, and its content type.
+    /// Returns the task payload and its content type.
     pub fn pack(self) -> (Bytes, &'static str) {
         let is_bare = self == Message::bare(self.body.clone());
         match is_bare {
@@ -64,13 +64,13 @@ impl Message {
             true => (self.body.into(), TEXT),
             false => {
                 let packed = serde_json::to_vec(&self);
-                let packed = packed.expect("messages hold nothing that JSON cannot");
+                let packed = packed.expect("messages serialize to JSON");
                 (packed.into(), WITH_ATTRIBUTES)
             }
         }
     }
 
-    /// Reads a task, whoever has created it. Bytes that are no text are shown in Base64.
+    /// Also accepts tasks from other clients. A payload that is not UTF-8 becomes Base64.
     pub fn of(task: &Task) -> Message {
         if task.content_type == WITH_ATTRIBUTES
             && let Ok(message) = serde_json::from_slice(&task.payload)
@@ -88,7 +88,7 @@ impl Message {
         }
     }
 
-    /// Returns the size that limits speak of, in bytes.
+    /// The size in bytes that counts against `MaximumMessageSize`.
     pub fn size(&self) -> usize {
         let of_attribute = |(name, attribute): (&String, &Attribute)| {
             let value = attribute.value().map_or(0, |(_, value)| value.len());
@@ -98,14 +98,14 @@ impl Message {
     }
 }
 
-/// Returns whether a text is a JSON object or list. Other clients then read it as such.
+/// Whether the body is a JSON object or array.
 fn is_json(text: &str) -> bool {
     text.starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(text).is_ok()
 }
 
-pub fn check(attributes: &Attributes) -> Result<(), Fault> {
+pub fn check(attributes: &Attributes) -> SqsResult<()> {
     if attributes.len() > ATTRIBUTES_MAX {
-        return Err(Fault::value(format!(
+        return Err(SqsError::invalid_value(format!(
             "Number of message attributes [{}] exceeds the allowed maximum [{ATTRIBUTES_MAX}].",
             attributes.len()
         )));
@@ -113,20 +113,20 @@ pub fn check(attributes: &Attributes) -> Result<(), Fault> {
     for (name, attribute) in attributes {
         let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.".contains(&byte);
         if name.is_empty() || !name.bytes().all(allowed) {
-            return Err(Fault::value(format!(
+            return Err(SqsError::invalid_value(format!(
                 "The message attribute name '{name}' is invalid. Attribute name can contain A-Z, a-z, 0-9, \
                  underscore (_), hyphen (-), and period (.) characters."
             )));
         }
         let prefix = attribute.data_type.split('.').next().unwrap_or_default();
         if !["Binary", "Number", "String"].contains(&prefix) {
-            return Err(Fault::value(format!(
+            return Err(SqsError::invalid_value(format!(
                 "The message attribute '{name}' has an invalid message attribute type, the set of supported type \
                  prefixes is Binary, Number, and String."
             )));
         }
         if attribute.value().is_none_or(|(_, value)| value.is_empty()) {
-            return Err(Fault::value(format!(
+            return Err(SqsError::invalid_value(format!(
                 "The message attribute '{name}' must contain a non-empty value of its type."
             )));
         }
@@ -134,14 +134,13 @@ pub fn check(attributes: &Attributes) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Returns the digest by which clients check a body.
+/// Returns `MD5OfMessageBody`.
 pub fn digest(body: &str) -> String {
     hex(&Md5::digest(body.as_bytes()))
 }
 
-/// Returns the digest by which clients check attributes, if there are any: of names, types and values, each behind its
-/// length in four bytes.
-pub fn digest_of(attributes: &Attributes) -> Option<String> {
+/// Returns `MD5OfMessageAttributes`: the digest of each name, type and value, prefixed with its length in four bytes.
+pub fn attributes_md5(attributes: &Attributes) -> Option<String> {
     let mut digest = Md5::new();
     for (name, attribute) in attributes {
         let (kind, value) = attribute.value().unwrap_or_default();
@@ -199,8 +198,8 @@ mod tests {
             attributes: [("timestamp".to_owned(), number)].into(),
             ..Message::bare("derp".into())
         };
-        let digest = digest_of(&message.attributes);
-        // As Amazon answers.
+        let digest = attributes_md5(&message.attributes);
+        // The digests that AWS returns.
         assert_eq!(digest.as_deref(), Some("235c5c510d26fb653d073faed50ae77c"));
         assert_eq!(super::digest("derp"), "58fd9edd83341c29f1aebba81c31e257");
         assert_eq!(Message::of(&task(message.clone())), message);

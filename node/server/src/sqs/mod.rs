@@ -1,19 +1,19 @@
-//! Answers clients of Amazon SQS in its JSON protocol. Each action becomes calls that the other protocols have as well:
-//! messages are tasks, and the same rights, limits and metrics hold.
+//! The Amazon SQS JSON protocol. Each action is translated to ordinary operations, so messages are tasks, and the same
+//! permissions, limits and metrics apply.
 //!
 //! ```text
-//! place ─▶ queues, settings           a record for each queue, and the rules of its tasks
-//!       ─▶ send, receive, settle      tasks, whose payload is a message
-//!                 └─▶ dead_letters    messages that were received too often
+//! queues, settings        ─▶ queue_record   one record per queue, plus its queue settings
+//! send, receive, settle   ─▶ message        tasks whose payload is a message
+//!       └─▶ dead_letters                    moves messages past maxReceiveCount
 //! ```
 
 mod attributes;
 mod batch;
+mod context;
 mod dead_letters;
-mod fault;
+mod error;
 mod message;
-mod place;
-mod queue;
+mod queue_record;
 mod queues;
 mod receive;
 mod send;
@@ -28,21 +28,20 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
-use self::fault::{Fault, Kind};
-use self::place::Ask;
-pub use self::queue::KEYS as QUEUE_KEYS;
-use crate::calls::Calls;
-use crate::error::Problem;
-use crate::http::read_body;
+use self::context::Context;
+use self::error::{ErrorCode, SqsError, SqsResult};
+pub use self::queue_record::KEYS as QUEUE_KEYS;
+use crate::error::{ApiResult, Problem};
+use crate::handlers::dispatch::Dispatcher;
+use crate::net::body::read_body;
 use limits::REQUEST_BYTES_MAX;
 
-/// Names the action of a request.
 const TARGET: &str = "x-amz-target";
 const SERVICE: &str = "AmazonSQS.";
 const CONTENT: &str = "application/x-amz-json-1.0";
 
-/// Returns whether a request is one of SQS.
-pub fn is_asked(headers: &HeaderMap) -> bool {
+/// Whether the request is for SQS.
+pub fn matches(headers: &HeaderMap) -> bool {
     action(headers).is_some()
 }
 
@@ -50,42 +49,43 @@ fn action(headers: &HeaderMap) -> Option<&str> {
     headers.get(TARGET)?.to_str().ok()?.strip_prefix(SERVICE)
 }
 
-pub async fn answer(
-    calls: &Calls,
+pub async fn serve(
+    dispatcher: &Dispatcher,
     is_https: bool,
     request: http::Request<Body>,
-) -> Result<Response, Problem> {
+) -> ApiResult<Response> {
     let (head, body) = request.into_parts();
-    let body = read_body("body", REQUEST_BYTES_MAX, body).await?;
-    let calls = calls.signed(&head, &body)?;
-    let ask = Ask::new(&calls, is_https, &head);
+    let body = read_body("body", REQUEST_BYTES_MAX, body).await;
+    let dispatcher = dispatcher.authenticate_signed(&head, &body)?;
+    let body = body?;
+    let ctx = Context::new(&dispatcher, is_https, &head);
     let action = action(&head.headers).unwrap_or_default();
-    Ok(match Box::pin(act(&ask, action, &body)).await {
-        Ok(answer) => respond(answer),
-        Err(fault) => fault.into_response(),
+    Ok(match Box::pin(dispatch(&ctx, action, &body)).await {
+        Ok(response) => respond(response),
+        Err(error) => error.into_response(),
     })
 }
 
-/// Returns an error that was found before the action began.
-pub fn refusal(problem: Problem) -> Response {
-    Fault::from(problem).into_response()
+/// Renders an error that occurred before the action ran.
+pub fn error_response(problem: Problem) -> Response {
+    SqsError::from(problem).into_response()
 }
 
-/// Does what an action says, and returns its answer as JSON.
+/// Decodes the request, runs the action's handler and encodes its response.
 macro_rules! actions {
-    ($ask:ident, $action:ident, $body:ident; $($name:literal => $act:path,)+) => {
+    ($ctx:ident, $action:ident, $body:ident; $($name:literal => $handler:path,)+) => {
         match $action {
-            $($name => written($act($ask, read($body)?).await?),)+
-            _ => Err(Fault::new(
-                Kind::UnsupportedOperation,
-                format!("The store does not have the action {}.", $action),
+            $($name => encode($handler($ctx, decode($body)?).await?),)+
+            _ => Err(SqsError::new(
+                ErrorCode::UnsupportedOperation,
+                format!("The action {} is not supported.", $action),
             )),
         }
     };
 }
 
-async fn act(ask: &Ask<'_>, action: &str, body: &[u8]) -> Result<Vec<u8>, Fault> {
-    actions! { ask, action, body;
+async fn dispatch(ctx: &Context<'_>, action: &str, body: &[u8]) -> SqsResult<Vec<u8>> {
+    actions! { ctx, action, body;
         "CreateQueue" => queues::create,
         "GetQueueUrl" => queues::url,
         "ListQueues" => queues::list,
@@ -106,17 +106,17 @@ async fn act(ask: &Ask<'_>, action: &str, body: &[u8]) -> Result<Vec<u8>, Fault>
     }
 }
 
-fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Fault> {
+fn decode<T: DeserializeOwned>(body: &[u8]) -> SqsResult<T> {
     serde_json::from_slice(body).map_err(|error| {
-        Fault::new(
-            Kind::Serialization,
+        SqsError::new(
+            ErrorCode::Serialization,
             format!("The body is malformed: {error}."),
         )
     })
 }
 
-fn written(answer: impl Serialize) -> Result<Vec<u8>, Fault> {
-    Ok(serde_json::to_vec(&answer).expect("answers hold nothing that JSON cannot"))
+fn encode(response: impl Serialize) -> SqsResult<Vec<u8>> {
+    Ok(serde_json::to_vec(&response).expect("responses serialize to JSON"))
 }
 
 fn respond(body: Vec<u8>) -> Response {

@@ -1,0 +1,88 @@
+//! Parses an issuer's JSON Web Key Set, and verifies signatures with ring.
+//!
+//! `jsonwebtoken` has no ring backend, so it would add a second crypto library. `biscuit` uses ring, but turns on
+//! serde_json's `preserve_order` for the whole workspace.
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use ring::signature::{
+    ECDSA_P256_SHA256_FIXED, RSA_PKCS1_2048_8192_SHA256, RsaPublicKeyComponents, UnparsedPublicKey,
+};
+use serde::{Deserialize, Deserializer, de};
+
+/// The accepted algorithms. `none` and the HMAC ones fail to deserialize.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum Algorithm {
+    Rs256,
+    Es256,
+}
+
+#[derive(Deserialize)]
+struct KeySet {
+    keys: Vec<serde_json::Value>,
+}
+
+#[derive(Deserialize)]
+pub struct Key {
+    #[serde(default)]
+    kid: String,
+    #[serde(flatten)]
+    params: KeyParams,
+}
+
+#[derive(Deserialize)]
+#[serde(tag = "kty")]
+enum KeyParams {
+    #[serde(rename = "RSA")]
+    Rsa { n: Base64Url, e: Base64Url },
+    #[serde(rename = "EC")]
+    Ec {
+        crv: String,
+        x: Base64Url,
+        y: Base64Url,
+    },
+}
+
+struct Base64Url(Vec<u8>);
+
+impl<'de> Deserialize<'de> for Base64Url {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Base64Url, D::Error> {
+        let text = String::deserialize(from)?;
+        let bytes = URL_SAFE_NO_PAD.decode(text).map_err(de::Error::custom)?;
+        Ok(Base64Url(bytes))
+    }
+}
+
+/// Skips keys of unsupported types.
+pub fn read(set: &str) -> Vec<Key> {
+    let set = serde_json::from_str::<KeySet>(set);
+    let keys = set.map(|set| set.keys).unwrap_or_default();
+    let keys = keys.into_iter().map(serde_json::from_value);
+    keys.filter_map(Result::ok).collect()
+}
+
+impl Key {
+    pub fn matches(&self, algorithm: Algorithm, id: &str) -> bool {
+        let fits_algorithm = match &self.params {
+            KeyParams::Rsa { .. } => algorithm == Algorithm::Rs256,
+            KeyParams::Ec { crv, .. } => algorithm == Algorithm::Es256 && crv == "P-256",
+        };
+        fits_algorithm && self.kid == id
+    }
+
+    pub fn verify(&self, message: &[u8], signature: &[u8]) -> bool {
+        let verified = match &self.params {
+            KeyParams::Rsa { n, e } => {
+                let key = RsaPublicKeyComponents { n: &n.0, e: &e.0 };
+                key.verify(&RSA_PKCS1_2048_8192_SHA256, message, signature)
+            }
+            KeyParams::Ec { x, y, .. } => {
+                let point = [&[4][..], &x.0, &y.0].concat();
+                let key = UnparsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, point);
+                key.verify(message, signature)
+            }
+        };
+        verified.is_ok()
+    }
+}

@@ -1,0 +1,223 @@
+//! Authentication. A client presents a static token from the Secret, an AWS signature made with one, a ServiceAccount
+//! token or a client certificate. All are verified locally, and no token leaves this module.
+//!
+//! A store without access rules ignores credentials. Authorization is in `handlers::dispatch`.
+
+mod jwks;
+pub mod origin_check;
+pub mod service_account;
+pub mod signer;
+pub mod sigv4;
+#[cfg(test)]
+mod tests;
+
+use std::collections::HashMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
+
+use http::HeaderMap;
+use http::header::AUTHORIZATION;
+use http::request::Parts;
+use tokio::sync::watch;
+
+use crate::error::{ApiResult, Problem, Reason};
+use limits::{TOKEN_CHARS_MIN, TOKENS_KNOWN_MAX};
+use service::clock::now_ms;
+use state::access::Caller;
+use state::access::row::AccessRow;
+
+#[derive(Clone, Default)]
+pub struct Credentials {
+    pub token: Option<Token>,
+    /// The common name of the client certificate.
+    pub certificate: Option<String>,
+}
+
+/// A bearer token. Members compare and cache it by its hash.
+#[derive(Clone)]
+pub struct Token {
+    text: Arc<str>,
+    hash: blake3::Hash,
+}
+
+impl Token {
+    pub fn new(text: &str) -> Token {
+        let text = text.trim();
+        Token {
+            text: text.into(),
+            hash: blake3::hash(text.as_bytes()),
+        }
+    }
+
+    /// Reads the `Authorization` header. Other schemes than `Bearer` are ignored.
+    pub fn bearer(headers: &HeaderMap) -> Option<Token> {
+        let (scheme, token) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+        scheme
+            .eq_ignore_ascii_case("Bearer")
+            .then(|| Token::new(token))
+    }
+}
+
+#[derive(Clone)]
+struct CachedToken {
+    caller: Caller,
+    expires_ms: u64,
+}
+
+/// Verified ServiceAccount tokens, by hash.
+#[derive(Default)]
+struct TokenCache {
+    /// The access configuration that verified them. A new one may have other keys.
+    rules: Option<Arc<AccessRow>>,
+    tokens: HashMap<[u8; 32], CachedToken>,
+}
+
+impl TokenCache {
+    /// Empties the cache first if the rules have changed.
+    fn for_rules(&mut self, rules: &Arc<AccessRow>) -> &mut HashMap<[u8; 32], CachedToken> {
+        let known = self.rules.as_ref();
+        if !known.is_some_and(|known| Arc::ptr_eq(known, rules)) {
+            self.rules = Some(rules.clone());
+            self.tokens.clear();
+        }
+        &mut self.tokens
+    }
+}
+
+pub struct Authenticator {
+    /// The mounted Secret, with one file per token.
+    tokens_dir: Option<PathBuf>,
+    /// Those tokens and their names.
+    static_tokens: RwLock<Vec<(Token, String)>>,
+    cache: Mutex<TokenCache>,
+    /// Reports the last unknown key id, so that the operator refreshes the JWKS.
+    unknown_key: watch::Sender<String>,
+}
+
+impl Default for Authenticator {
+    fn default() -> Authenticator {
+        Authenticator::new(None, watch::Sender::default())
+    }
+}
+
+impl Authenticator {
+    pub fn new(tokens_dir: Option<&Path>, unknown_key: watch::Sender<String>) -> Authenticator {
+        let authenticator = Authenticator {
+            tokens_dir: tokens_dir.map(Path::to_path_buf),
+            static_tokens: RwLock::default(),
+            cache: Mutex::default(),
+            unknown_key,
+        };
+        authenticator.reload();
+        authenticator
+    }
+
+    /// Reloads the static tokens. A missing directory means there are none.
+    pub fn reload(&self) {
+        let Some(dir) = &self.tokens_dir else {
+            return;
+        };
+        let files = fs::read_dir(dir).into_iter().flatten().flatten();
+        let tokens = files.filter_map(|file| {
+            let name = file.file_name().into_string().ok()?;
+            // Entries that start with ".." are the kubelet's own.
+            let text = fs::read_to_string(file.path()).ok();
+            let text = text.filter(|_| !name.starts_with("..")).unwrap_or_default();
+            match text.trim().chars().count() {
+                0 => None,
+                TOKEN_CHARS_MIN.. => Some((Token::new(&text), name)),
+                _ => {
+                    tracing::warn!(
+                        name,
+                        "ignoring a token shorter than {TOKEN_CHARS_MIN} characters"
+                    );
+                    None
+                }
+            }
+        });
+        let tokens = tokens.collect();
+        *self
+            .static_tokens
+            .write()
+            .unwrap_or_else(PoisonError::into_inner) = tokens;
+    }
+
+    /// A token takes precedence over a certificate.
+    pub fn identify(&self, rules: &Arc<AccessRow>, credentials: &Credentials) -> ApiResult<Caller> {
+        match (&credentials.token, &credentials.certificate) {
+            (Some(token), _) => self.identify_token(rules, token),
+            (None, Some(name)) => Ok(Caller::Certificate(name.clone())),
+            (None, None) => Err(Problem::new(
+                Reason::TokenMissing,
+                "authentication required: send a token in the header `Authorization: Bearer TOKEN`",
+            )),
+        }
+    }
+
+    /// Returns the static token with which the request was signed.
+    pub fn verify_signature(
+        &self,
+        signature: &sigv4::Signature,
+        head: &Parts,
+        body: &[u8],
+    ) -> ApiResult<Token> {
+        let static_tokens = self.static_tokens();
+        let named = static_tokens
+            .iter()
+            .find(|(_, name)| name == signature.name);
+        let token = named.map(|(token, _)| token.clone());
+        let secret = token.as_ref().map(|token| &*token.text);
+        signature.check(secret, head, body, now_ms())?;
+        token.ok_or_else(sigv4::rejected)
+    }
+
+    fn identify_token(&self, rules: &Arc<AccessRow>, token: &Token) -> ApiResult<Caller> {
+        let static_tokens = self.static_tokens();
+        // `blake3::Hash` compares in constant time.
+        if let Some((_, name)) = static_tokens
+            .iter()
+            .find(|(known, _)| known.hash == token.hash)
+        {
+            return Ok(Caller::Token(name.clone()));
+        }
+        drop(static_tokens);
+        let now_ms = now_ms();
+        let found = self
+            .cache()
+            .for_rules(rules)
+            .get(token.hash.as_bytes())
+            .cloned();
+        if let Some(known) = found {
+            service_account::check_expiry(known.expires_ms, now_ms)?;
+            return Ok(known.caller);
+        }
+        let read = service_account::verify(&token.text, rules, now_ms);
+        let (caller, expires_ms) = read.map_err(|error| {
+            if let service_account::TokenError::UnknownKey(id) = &error {
+                self.unknown_key.send_replace(id.clone());
+            }
+            Problem::from(error)
+        })?;
+        let mut cache = self.cache();
+        let cache = cache.for_rules(rules);
+        if cache.len() >= TOKENS_KNOWN_MAX {
+            cache.retain(|_, known| known.expires_ms > now_ms);
+        }
+        if cache.len() < TOKENS_KNOWN_MAX {
+            let caller = caller.clone();
+            cache.insert(*token.hash.as_bytes(), CachedToken { caller, expires_ms });
+        }
+        Ok(caller)
+    }
+
+    fn static_tokens(&self) -> RwLockReadGuard<'_, Vec<(Token, String)>> {
+        self.static_tokens
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn cache(&self) -> MutexGuard<'_, TokenCache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,272 @@
+//! Validates new tasks and builds the command that creates them.
+
+use bytes::Bytes;
+use prost::Message;
+use taskstore_api::v1;
+
+use super::unknown_fields::RawTask;
+use super::{RequestContext, new_id, queue_name};
+use crate::error::ApiResult;
+use limits::*;
+use service::level;
+use service::request::Request;
+use state::command::{CreateTasks, Creation, Rejection};
+use state::id::Name;
+use state::task::carried::{self, Carried};
+use state::validate::{Fields, REQUEST, each};
+
+pub fn create(request: v1::CreateRequest, context: RequestContext) -> ApiResult<Request> {
+    let missing = || REQUEST.invalid("task", "is required");
+    let task = request.task.ok_or_else(missing)?;
+    let (namespace, queue) = queue_name(&request.namespace, &request.queue)?;
+    let tasks = vec![new_task(REQUEST, task, context)?];
+    Ok(create_all(namespace, queue, tasks, context))
+}
+
+pub fn create_batch(
+    request: v1::CreateBatchRequest,
+    context: RequestContext,
+) -> ApiResult<Request> {
+    let (namespace, queue) = queue_name(&request.namespace, &request.queue)?;
+    let tasks = each("tasks", request.tasks, |at, task| {
+        new_task(at, task, context)
+    })?;
+    REQUEST.fits(
+        "tasks",
+        tasks.iter().map(Creation::bytes).sum(),
+        BATCH_BYTES_MAX,
+    )?;
+    Ok(create_all(namespace, queue, tasks, context))
+}
+
+fn create_all(
+    namespace: Name,
+    queue: Name,
+    tasks: Vec<Creation>,
+    context: RequestContext,
+) -> Request {
+    let create = CreateTasks {
+        namespace,
+        queue,
+        tasks,
+    };
+    Request::Write(create.at_level(context.level))
+}
+
+pub fn labels(at: Fields, labels: &[String]) -> ApiResult<()> {
+    let is_malformed = |label: &String| label.is_empty() || label.contains(',');
+    if labels.iter().any(is_malformed) {
+        let bound = "must not be empty strings or contain commas";
+        return Err(at.invalid("labels", bound).into());
+    }
+    Ok(())
+}
+
+/// Validates a task whose size limits are already checked, and fills in a missing id.
+pub fn new_task(at: Fields, mut task: v1::NewTask, context: RequestContext) -> ApiResult<Creation> {
+    if task.unique_key.is_empty() && (task.unique_running || task.replace) {
+        return Err(at
+            .invalid("unique_key", "is required with unique_running or replace")
+            .into());
+    }
+    if !task.parent.is_empty() {
+        at.task_id("parent", &task.parent)?;
+        if task.parent == task.id {
+            return Err(at.invalid("parent", "must not be the task itself").into());
+        }
+    }
+    labels(at, &task.labels)?;
+    at.time_ms("start_by_ms", task.start_by_ms, context.now_ms)?;
+    if task.start_by_ms != 0 && task.start_by_ms < task.not_before_ms {
+        let bound = "must not be before not_before_ms";
+        return Err(at.invalid("start_by_ms", bound).into());
+    }
+    let mut message = message(&task, context.sent.get(at.place()));
+    if task.id.is_empty() {
+        task.id = new_id();
+        // Protobuf keeps the last value of a field, so appending the id sets it.
+        let id = v1::NewTask {
+            id: task.id.clone(),
+            ..v1::NewTask::default()
+        };
+        message = [&message[..], &id.encode_to_vec()].concat().into();
+    }
+    at.new_task_id(&task.id)?;
+    at.time_ms("not_before_ms", task.not_before_ms, context.now_ms)?;
+    let mut new = Creation::of_message(task, message);
+    if context.level < 5 {
+        downgrade(&mut new, context.level)?;
+    }
+    if let Some(details) = &new.extras.details {
+        let whole = "labels, traceparent and tracestate together";
+        at.fits(whole, details.bytes(), DETAILS_BYTES_MAX)?;
+    }
+    Ok(new)
+}
+
+/// Returns the bytes to write to the log, normally as the client sent them. Protobuf allows repeating a field or
+/// splitting a message, so such a task is re-encoded: the log gets only what was validated.
+fn message(task: &v1::NewTask, sent: Option<&RawTask>) -> Bytes {
+    let carried = match sent {
+        None | Some(RawTask::Absent) => return task.encode_to_vec().into(),
+        Some(RawTask::Parts(parts)) => Carried::of(parts),
+        Some(RawTask::Whole(message)) => {
+            let carried = Carried::of(message);
+            let labels: usize = task.labels.iter().map(String::len).sum();
+            let counted = task.payload.len() + labels + carried.bytes().len();
+            if message.len() <= counted + TASK_MESSAGE_BYTES_BESIDE {
+                return message.clone();
+            }
+            carried
+        }
+    };
+    let encoded = task.encode_to_vec();
+    let typed = carried::typed_fields(&encoded).map(|(_, field)| field);
+    typed.chain([carried.bytes()]).flatten().copied().collect()
+}
+
+/// Adapts a task to a store below feature level 5, whose commands have no details. Details that affect behaviour are
+/// rejected.
+fn downgrade(new: &mut Creation, level: u32) -> ApiResult<()> {
+    if new.task.attempts_max == 0 {
+        new.task.attempts_max = level::attempts_default(level);
+    }
+    // Clients add trace context automatically, so drop it rather than fail the create during an upgrade.
+    match new.extras.details.take() {
+        Some(details) if !details.deciding().is_empty() => {
+            Err(Rejection::FeatureNotActive { level: 5 }.into())
+        }
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use state::command::Extras;
+
+    use super::*;
+    use crate::handlers::operations::Call;
+    use crate::handlers::tasks::tests::fits;
+
+    const CONTEXT: RequestContext = RequestContext {
+        now_ms: 0,
+        level: 1,
+        sent: &[],
+    };
+
+    /// Every field has its maximum size.
+    #[test]
+    fn the_largest_batch_of_creates_fits_into_an_entry() {
+        let bytes = BATCH_BYTES_MAX / BATCH_ITEMS_MAX;
+        fits(create_batch(batch(vec![7; bytes], String::new()), CONTEXT).unwrap());
+        // The field's tag and length take five bytes.
+        let mut largest = batch(Vec::new(), "s".repeat(bytes - 5));
+        for task in &mut largest.tasks {
+            (task.run_ms_max, task.start_by_ms) = (u64::MAX, NOT_BEFORE_AHEAD_MS_MAX);
+        }
+        let create = |batch| {
+            create_batch(
+                batch,
+                RequestContext {
+                    level: 5,
+                    ..CONTEXT
+                },
+            )
+        };
+        fits(create(largest).unwrap());
+        assert!(create(batch(vec![7; bytes], "s".into())).is_err());
+    }
+
+    #[test]
+    fn a_batch_whose_tasks_repeat_fields_fits_into_an_entry() {
+        let mut batch = batch(Vec::new(), String::new());
+        let payload = Bytes::from(vec![7; BATCH_BYTES_MAX / BATCH_ITEMS_MAX]);
+        batch.tasks.fill(v1::NewTask {
+            payload,
+            priority: 1,
+            ..Default::default()
+        });
+        let priority = v1::NewTask {
+            priority: 1,
+            ..Default::default()
+        };
+        // The payload's tag and length take three bytes, and each priority two.
+        for repeats in [(TASK_MESSAGE_BYTES_BESIDE - 5) / 2, 2_000] {
+            let message = [
+                batch.tasks[0].encode_to_vec(),
+                priority.encode_to_vec().repeat(repeats),
+            ];
+            let message = Bytes::from(message.concat());
+            let sent = batch.tasks.iter().map(|_| RawTask::Whole(message.clone()));
+            let sent = &sent.collect::<Vec<_>>();
+            fits(
+                create_batch(
+                    batch.clone(),
+                    RequestContext {
+                        level: 5,
+                        sent,
+                        ..CONTEXT
+                    },
+                )
+                .unwrap(),
+            );
+        }
+    }
+
+    fn batch(payload: Vec<u8>, tracestate: String) -> v1::CreateBatchRequest {
+        let kind = "k".repeat(NEW_TASK_KIND_BYTES_MAX);
+        let payload = Bytes::from(payload);
+        let tasks = (0..BATCH_ITEMS_MAX).map(|n| v1::NewTask {
+            id: format!("{n:0width$}", width = TASK_ID_BYTES_MAX),
+            kind: kind.clone(),
+            content_type: kind.clone(),
+            payload: payload.clone(),
+            priority: NEW_TASK_PRIORITY_MAX as u32,
+            not_before_ms: NOT_BEFORE_AHEAD_MS_MAX,
+            lease_ms: NEW_TASK_LEASE_MS_MAX,
+            attempts_max: ATTEMPTS_MAX,
+            unique_key: kind.clone(),
+            unique_running: true,
+            replace: true,
+            group: kind.clone(),
+            parent: "p".repeat(TASK_ID_BYTES_MAX),
+            tracestate: tracestate.clone(),
+            ..Default::default()
+        });
+        v1::CreateBatchRequest {
+            namespace: "n".repeat(NAME_CHARS_MAX),
+            queue: "q".repeat(NAME_CHARS_MAX),
+            tasks: tasks.collect(),
+        }
+    }
+
+    #[test]
+    fn below_level_5_a_trace_is_dropped_and_labels_are_rejected() {
+        let mut task = v1::NewTask {
+            traceparent: "00-1-2-01".into(),
+            ..v1::NewTask::default()
+        };
+        let context = RequestContext {
+            level: 4,
+            ..CONTEXT
+        };
+        let new = new_task(REQUEST, task.clone(), context).unwrap();
+        assert_eq!(new.extras, Extras::default());
+        task.labels.push("customer=7".into());
+        assert!(new_task(REQUEST, task, context).is_err());
+    }
+
+    #[test]
+    fn string_limits_count_bytes() {
+        let kind = "\u{1f980}".repeat(NEW_TASK_KIND_BYTES_MAX / 4 + 1);
+        let request = v1::CreateRequest {
+            namespace: "n".into(),
+            queue: "q".into(),
+            task: Some(v1::NewTask {
+                kind,
+                ..v1::NewTask::default()
+            }),
+        };
+        assert!(request.prepare(CONTEXT).is_err());
+    }
+}

@@ -1,0 +1,326 @@
+//! Runs an operation for any protocol: authenticates, validates, authorizes, calls the service and records metrics.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use http::request::Parts;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::RequestContext;
+use super::operations::{Call, Operation};
+use super::unknown_fields::RawTask;
+use crate::auth::sigv4::Signature;
+use crate::auth::{Authenticator, Credentials};
+use crate::error::{ApiResult, Problem, Reason};
+use limits::{CALL_MS_MAX, CONNECTIONS_PASSED_ON_MAX};
+use service::clock::now_ms;
+use service::metrics::Metrics;
+use service::request::{Request, Response};
+use service::{Door, Rules, rights};
+use state::access::row::AccessRow;
+use state::access::{Caller, Right, Scope};
+use state::command::{Outcome, Rejection};
+use state::id::Name;
+use state::task::carried::Carried;
+
+/// A long poll ends this long before the client's deadline.
+const RESPONSE_MARGIN_MS: u64 = 200;
+/// Larger requests get their own task, so that they do not block their connection.
+const INLINE_BYTES_MAX: usize = 64 << 10;
+const RULES_RETRY_MS: u64 = 50;
+
+#[derive(Clone)]
+pub struct Dispatcher {
+    door: Arc<dyn Door>,
+    metrics: Arc<Metrics>,
+    authenticator: Arc<Authenticator>,
+    /// `None` if the store had no access rules when the request arrived.
+    credentials: Option<Credentials>,
+}
+
+/// When a call started, and the client's timeout, if it sent one.
+#[derive(Debug, Clone, Copy)]
+pub struct Deadline {
+    started: Instant,
+    timeout: Option<Duration>,
+}
+
+impl Deadline {
+    pub fn new(timeout: Option<Duration>) -> Deadline {
+        Deadline {
+            started: Instant::now(),
+            timeout,
+        }
+    }
+
+    fn instant(&self, wait_ms: u64) -> Instant {
+        let max = Duration::from_millis(wait_ms + CALL_MS_MAX);
+        self.started + self.timeout.map_or(max, |timeout| timeout.min(max))
+    }
+
+    /// Shortens a long poll so that the response arrives in time. Tasks claimed for a client that has given up are
+    /// released only after a delay.
+    fn wait_ms(&self, wait_ms: u64) -> u64 {
+        let Some(timeout) = self.timeout else {
+            return wait_ms;
+        };
+        wait_ms.min((timeout.as_millis() as u64).saturating_sub(RESPONSE_MARGIN_MS))
+    }
+}
+
+impl Dispatcher {
+    pub fn new(door: Arc<dyn Door>, metrics: Arc<Metrics>) -> Dispatcher {
+        Dispatcher {
+            door,
+            metrics,
+            authenticator: Arc::default(),
+            credentials: None,
+        }
+    }
+
+    pub fn with_authenticator(self, authenticator: Arc<Authenticator>) -> Dispatcher {
+        Dispatcher {
+            authenticator,
+            ..self
+        }
+    }
+
+    /// Returns the dispatcher for one request. `credentials` is called only if the store has access rules.
+    pub fn for_client(&self, credentials: impl FnOnce() -> Credentials) -> Cow<'_, Dispatcher> {
+        let rules = self.door.rules();
+        match rules.is_some_and(|rules| rules.borrow().is_some()) {
+            false => Cow::Borrowed(self),
+            true => Cow::Owned(Dispatcher {
+                credentials: Some(credentials()),
+                ..self.clone()
+            }),
+        }
+    }
+
+    /// Rejects missing or invalid credentials. Call this before validating a request, so that an unauthenticated client
+    /// gets 401 whatever it sends.
+    pub fn authenticate(&self, operation: Option<&'static Operation>) -> ApiResult<()> {
+        let started = Instant::now();
+        self.caller().map(drop).inspect_err(|problem| {
+            if let Some(operation) = operation {
+                let reason = problem.reason.as_str();
+                self.metrics
+                    .answered(&operation.name, reason, started.elapsed());
+            }
+        })
+    }
+
+    /// Like `authenticate`, but a request without a token or certificate must have an AWS signature. Returns the
+    /// dispatcher for the signer.
+    pub fn authenticate_signed(
+        &self,
+        head: &Parts,
+        body: &ApiResult<Bytes>,
+    ) -> ApiResult<Cow<'_, Dispatcher>> {
+        let Some(Credentials {
+            token: None,
+            certificate: None,
+        }) = &self.credentials
+        else {
+            return self.authenticate(None).map(|()| Cow::Borrowed(self));
+        };
+        let signature = Signature::parse(&head.headers)?;
+        let body = body.as_ref().map_err(Problem::clone)?;
+        let token = self
+            .authenticator
+            .verify_signature(&signature, head, body)?;
+        Ok(self.for_client(|| Credentials {
+            token: Some(token),
+            certificate: None,
+        }))
+    }
+
+    /// Checks a permission that the requests to the service do not imply.
+    pub fn authorize(&self, right: Right, scope: Scope) -> ApiResult<()> {
+        if let Some((row, caller)) = self.caller()? {
+            let checked = row.access.check(&caller, right, scope);
+            checked.map_err(Rejection::NotAllowed)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the access rules and the authenticated caller, or `None` if authorization is disabled.
+    fn caller(&self) -> ApiResult<Option<(Arc<AccessRow>, Caller)>> {
+        let Some(row) = self.door.rules().and_then(|rules| rules.borrow().clone()) else {
+            return Ok(None);
+        };
+        let credentials = self.credentials.as_ref();
+        let credentials = credentials.ok_or_else(authorization_just_enabled)?;
+        let caller = self.authenticator.identify(&row, credentials)?;
+        Ok(Some((row, caller)))
+    }
+
+    pub fn store_id(&self) -> &str {
+        self.door.store_id()
+    }
+
+    /// Returns the leader to redirect clients to, if it is another member and this one has few enough connections to
+    /// hand over.
+    pub fn leader(&self) -> Option<String> {
+        let connections = self.metrics.gauges.connections.get();
+        let are_few = connections <= CONNECTIONS_PASSED_ON_MAX as u64;
+        are_few.then(|| self.door.leader()).flatten()
+    }
+
+    /// Whether the member is shutting down.
+    pub fn is_closing(&self) -> bool {
+        self.door.is_closing()
+    }
+
+    /// Runs an operation on an encoded request. Reads and large requests may use much CPU, so they are spawned off the
+    /// connection's task.
+    pub async fn serve(
+        &self,
+        operation: &'static Operation,
+        request: Bytes,
+        deadline: Deadline,
+    ) -> ApiResult<Vec<u8>> {
+        if !operation.is_read() && request.len() <= INLINE_BYTES_MAX {
+            return (operation.serve)(self, request, deadline).await;
+        }
+        let dispatcher = self.clone();
+        let call = async move { (operation.serve)(&dispatcher, request, deadline).await };
+        let served = AbortOnDropHandle::new(tokio::spawn(call)).await;
+        served.unwrap_or_else(|_| Err(Problem::internal("the request handler was aborted")))
+    }
+
+    /// Runs an operation on a decoded request. `sent` has its new tasks as encoded, and the result includes the
+    /// pass-through fields of the tasks in the response.
+    pub async fn call<Q: Call>(
+        &self,
+        request: Q,
+        sent: &[RawTask],
+        deadline: Deadline,
+    ) -> ApiResult<(Q::Response, Vec<Carried>)> {
+        let context = RequestContext {
+            now_ms: now_ms(),
+            level: self.door.feature_level(),
+            sent,
+        };
+        let result = match request.prepare(context) {
+            Ok((request, convert)) => {
+                let dispatched = self.dispatch(Q::RIGHT, deadline, request);
+                dispatched.await.and_then(|response| {
+                    let carried = response.carried();
+                    Ok((convert(response)?, carried))
+                })
+            }
+            Err(problem) => Err(problem),
+        };
+        let code = result
+            .as_ref()
+            .map_or_else(|problem| problem.reason.as_str(), |_| "OK");
+        self.metrics
+            .answered(&Q::operation().name, code, deadline.started.elapsed());
+        result
+    }
+
+    async fn dispatch(
+        &self,
+        right: Right,
+        deadline: Deadline,
+        mut request: Request,
+    ) -> ApiResult<Response> {
+        let wait_ms = request.wait_ms().map_or(0, |wait_ms| {
+            *wait_ms = deadline.wait_ms(*wait_ms);
+            *wait_ms
+        });
+        let deadline = deadline.instant(wait_ms);
+        match self.door.rules() {
+            Some(rules) if self.credentials.is_some() || must_watch_rules(&request, wait_ms) => {
+                let call = self.dispatch_authorized(rules.clone(), right, request, deadline);
+                Box::pin(call).await
+            }
+            Some(rules) if rules.borrow().is_some() => Err(authorization_just_enabled()),
+            _ => Ok(self.door.call(request, deadline).await?),
+        }
+    }
+
+    /// Authorizes and sends a request. A long poll is restarted whenever the access rules change, so it ends if its
+    /// permission is revoked.
+    async fn dispatch_authorized(
+        &self,
+        mut rules: Rules,
+        right: Right,
+        mut request: Request,
+        deadline: Instant,
+    ) -> ApiResult<Response> {
+        let started = Instant::now();
+        let wait_ms = request.wait_ms().map_or(0, |wait_ms| *wait_ms);
+        let namespace = match &request {
+            Request::WriteRecords { write, .. } => Some(write.namespace.clone()),
+            _ => None,
+        };
+        loop {
+            let row = rules.borrow_and_update().clone();
+            let identity = match (&row, &self.credentials) {
+                (None, _) => None,
+                (Some(_), None) => return Err(authorization_just_enabled()),
+                (Some(row), Some(credentials)) => {
+                    Some((row, self.authenticator.identify(row, credentials)?))
+                }
+            };
+            let retry = (wait_ms > 0).then(|| request.clone());
+            let admitted = match &identity {
+                None => request,
+                Some((row, caller)) => rights::admit(&row.access, caller, right, request)
+                    .map_err(Rejection::NotAllowed)?,
+            };
+            let call = self.door.call(admitted, deadline);
+            let Some(mut retry) = retry else {
+                return Ok(redact_unreadable(call.await?, namespace.as_ref(), identity));
+            };
+            tokio::select! {
+                biased;
+                response = call => return Ok(redact_unreadable(response?, namespace.as_ref(), identity)),
+                Ok(()) = rules.changed() => {
+                    if let Some(left_ms) = retry.wait_ms() {
+                        *left_ms = wait_ms.saturating_sub(started.elapsed().as_millis() as u64);
+                    }
+                    request = retry;
+                }
+            }
+        }
+    }
+}
+
+/// Whether a request must notice that authorization gets enabled while it waits. Claims are the hot path, so the client
+/// port cancels those itself.
+fn must_watch_rules(request: &Request, wait_ms: u64) -> bool {
+    wait_ms > 0 && !matches!(request, Request::Claim { .. })
+}
+
+/// The request arrived before authorization was enabled, so its credentials were not read.
+fn authorization_just_enabled() -> Problem {
+    let detail = "authorization was just enabled; retry the request";
+    Problem::new(Reason::NotReady, detail).retry_after_ms(RULES_RETRY_MS)
+}
+
+/// A failed transaction returns the conflicting records. Removes the values that the caller may not read.
+fn redact_unreadable(
+    mut response: Response,
+    namespace: Option<&Name>,
+    identity: Option<(&Arc<AccessRow>, Caller)>,
+) -> Response {
+    if let (
+        Response::Outcome(Outcome::Written(Ok(written))),
+        Some(namespace),
+        Some((row, caller)),
+    ) = (&mut response, namespace, identity)
+    {
+        for record in &mut written.found {
+            let scope = Scope::Record(namespace.clone(), record.key.clone());
+            if !row.access.may(&caller, Right::Read, &scope) {
+                record.value.clear();
+            }
+        }
+    }
+    response
+}

@@ -1,0 +1,358 @@
+//! The table of client operations. The gRPC and HTTP servers, the metrics and the OpenAPI document derive from it and
+//! from the `.proto` files.
+//!
+//! A new operation needs a method in a `.proto` file, a row here, and either a read in the service or a state command
+//! with its feature level.
+
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use http::Method;
+use prost::{Message as _, Name};
+use taskstore_api::{frames, v1};
+
+use super::create;
+use super::dispatch::{Deadline, Dispatcher};
+use super::queues;
+use super::records::{self, single};
+use super::responses;
+use super::schedules;
+use super::unknown_fields;
+use super::{RequestContext, local_read, tasks};
+use crate::error::{ApiResult, Problem};
+use crate::protocol::{self, Kind};
+use service::request::{Request, Response};
+use state::access::Right;
+use state::command::Action;
+use state::validate::{Bounded, REQUEST};
+
+/// Each row is `Request -> Response, permission, HTTP routes => handler`. The handler returns the request for the
+/// service and the function that converts its response.
+///
+/// Braces in a path name request fields. `with` names the field that is the body: a message as JSON, or raw bytes.
+/// Otherwise the body is the whole request, and GET and DELETE use the query.
+macro_rules! operations {
+    ($(
+        $request:ident -> $response:ident, $right:ident,
+        $($http:ident $path:literal $(with $body:ident)?),+
+        => |$input:ident, $context:tt| $prepare:expr;
+    )+) => {
+        pub fn all() -> impl Iterator<Item = &'static Operation> {
+            [$(<v1::$request as Call>::operation(),)+].into_iter()
+        }
+
+        $(impl Call for v1::$request {
+            type Response = v1::$response;
+            const RIGHT: Right = Right::$right;
+
+            fn operation() -> &'static Operation {
+                static OPERATION: LazyLock<Operation> = LazyLock::new(|| {
+                    let routes = vec![$(Route {
+                        method: Method::$http,
+                        path: $path,
+                        body: [$(stringify!($body))?].first().copied(),
+                    }),+];
+                    Operation::new::<v1::$request>(routes)
+                });
+                &OPERATION
+            }
+
+            fn prepare(self, $context: RequestContext) -> Prepared<impl MapResponse<v1::$response>> {
+                self.check(REQUEST)?;
+                let $input = self;
+                Ok($prepare)
+            }
+        })+
+    };
+}
+
+operations! {
+    CreateRequest -> CreateResponse, Create,
+        POST "/v1/namespaces/{namespace}/queues/{queue}/tasks" with task
+        => |request, context| (create::create(request, context)?, responses::create);
+    CreateBatchRequest -> CreateBatchResponse, Create,
+        POST "/v1/namespaces/{namespace}/queues/{queue}/tasks:batch"
+        => |request, context| (create::create_batch(request, context)?, responses::create_batch);
+    ClaimRequest -> ClaimResponse, Work,
+        POST "/v1/namespaces/{namespace}/tasks:claim",
+        POST "/v1/namespaces/{namespace}/queues/{queues}/tasks:claim"
+        => |request, _| (tasks::claim(request)?, responses::claim);
+    ExtendRequest -> ExtendResponse, Work,
+        POST "/v1/namespaces/{namespace}/tasks/{id}:extend",
+        POST "/v1/namespaces/{namespace}/records/{key}:extend"
+        => |request, _| (tasks::one_change(tasks::extend(REQUEST, request)?), responses::extend);
+    CompleteRequest -> SettleResponse, Work,
+        POST "/v1/namespaces/{namespace}/tasks/{id}:complete"
+        => |request, _| (tasks::one_settle(tasks::complete(REQUEST, request)?), responses::settle);
+    FailRequest -> SettleResponse, Work,
+        POST "/v1/namespaces/{namespace}/tasks/{id}:fail"
+        => |request, _| (tasks::one_settle(tasks::fail(REQUEST, request)?), responses::settle);
+    ReleaseRequest -> SettleResponse, Work,
+        POST "/v1/namespaces/{namespace}/tasks/{id}:release"
+        => |request, _| (tasks::one_change(tasks::release_any(REQUEST, request)?), responses::settle);
+    SettleBatchRequest -> SettleBatchResponse, Work,
+        POST "/v1/namespaces/{namespace}/tasks:settle"
+        => |request, _| (tasks::settle_batch(request)?, responses::settle_batch);
+    RunRequest -> SettleResponse, Manage,
+        POST "/v1/namespaces/{namespace}/tasks/{id}:run"
+        => |request, _| (tasks::act_on_one(&request.namespace, &request.id, Action::Run)?, responses::act_on_one);
+    CancelRequest -> SettleResponse, Manage,
+        POST "/v1/namespaces/{namespace}/tasks/{id}:cancel"
+        => |request, _| (tasks::act_on_one(&request.namespace, &request.id, Action::Cancel)?, responses::act_on_one);
+    DeleteRequest -> SettleResponse, Manage,
+        DELETE "/v1/namespaces/{namespace}/tasks/{id}"
+        => |request, _| (tasks::act_on_one(&request.namespace, &request.id, Action::Delete)?, responses::act_on_one);
+    ActRequest -> ActResponse, Manage,
+        POST "/v1/namespaces/{namespace}/tasks:act"
+        => |request, _| (tasks::act(request)?, responses::act);
+    GetRequest -> Task, Read,
+        GET "/v1/namespaces/{namespace}/tasks/{id}"
+        => |request, _| (tasks::get(request)?, responses::get);
+    ListRequest -> ListResponse, Read,
+        GET "/v1/namespaces/{namespace}/queues/{queue}/tasks"
+        => |request, _| {
+            let min_revision = request.min_revision;
+            let list = tasks::list(request)?;
+            let query = Request::List(list.clone());
+            (local_read(query, min_revision, 0), move |response| responses::list(response, &list))
+        };
+    QueueStatsRequest -> QueueStatsResponse, Read,
+        GET "/v1/namespaces/{namespace}/queues/{queue}/stats"
+        => |request, _| (tasks::queue_stats(request)?, responses::queue_stats);
+    ListQueuesRequest -> ListQueuesResponse, Read,
+        GET "/v1/namespaces/{namespace}/queues",
+        GET "/v1/queues"
+        => |request, _| {
+            let list = tasks::list_queues(request)?;
+            let filter = list.filter.clone();
+            (Request::ListQueues(list), move |response| responses::list_queues(response, &filter))
+        };
+    ListMembersRequest -> ListMembersResponse, Read,
+        GET "/v1/members"
+        => |_request, _| (Request::ListMembers, responses::list_members);
+    GetQueueRequest -> Queue, Read,
+        GET "/v1/namespaces/{namespace}/queues/{queue}"
+        => |request, _| (queues::get(&request)?, queues::queue);
+    SetQueueRequest -> Queue, Manage,
+        PUT "/v1/namespaces/{namespace}/queues/{queue}" with rules
+        => |request, _| (queues::set(request)?, queues::queue);
+    PauseQueueRequest -> Queue, Manage,
+        POST "/v1/namespaces/{namespace}/queues/{queue}:pause"
+        => |request, _| (queues::pause(&request.namespace, &request.queue, true)?, queues::queue);
+    ResumeQueueRequest -> Queue, Manage,
+        POST "/v1/namespaces/{namespace}/queues/{queue}:resume"
+        => |request, _| (queues::pause(&request.namespace, &request.queue, false)?, queues::queue);
+    DeleteQueueRequest -> Queue, Manage,
+        DELETE "/v1/namespaces/{namespace}/queues/{queue}"
+        => |request, _| (queues::delete(&request)?, queues::queue);
+    GetRecordsRequest -> GetRecordsResponse, Read,
+        POST "/v1/namespaces/{namespace}/records:get"
+        => |request, _| records::get(request)?;
+    ListRecordsRequest -> ListRecordsResponse, Read,
+        GET "/v1/namespaces/{namespace}/records"
+        => |request, _| records::list(request)?;
+    WriteRequest -> WriteResponse, Write,
+        POST "/v1/namespaces/{namespace}/records:write"
+        => |request, context| (records::write(request, context)?, records::written);
+    ChangesRequest -> ChangesResponse, Read,
+        GET "/v1/namespaces/{namespace}/records:changes",
+        POST "/v1/namespaces/{namespace}/records:changes"
+        => |request, _| records::changes(request)?;
+    GetScheduleRequest -> Schedule, Read,
+        GET "/v1/namespaces/{namespace}/schedules/{name}"
+        => |request, _| schedules::get(request)?;
+    SetScheduleRequest -> Schedule, Manage,
+        PUT "/v1/namespaces/{namespace}/schedules/{name}"
+        => |request, context| schedules::set(request, context)?;
+    DeleteScheduleRequest -> DeleteScheduleResponse, Manage,
+        DELETE "/v1/namespaces/{namespace}/schedules/{name}"
+        => |request, _| schedules::delete(request)?;
+    RunScheduleRequest -> CreateResponse, Manage,
+        POST "/v1/namespaces/{namespace}/schedules/{name}:run"
+        => |request, _| (schedules::run(request)?, responses::create);
+    ListSchedulesRequest -> ListSchedulesResponse, Read,
+        GET "/v1/namespaces/{namespace}/schedules"
+        => |request, _| schedules::list(request)?;
+    // These operations exist only in HTTP.
+    GetRecordRequest -> Record, Read,
+        GET "/v1/namespaces/{namespace}/records/{key}"
+        => |request, _| single::get(request)?;
+    PutRecordRequest -> RecordWritten, Write,
+        PUT "/v1/namespaces/{namespace}/records/{key}" with value
+        => |request, _| single::put(request)?;
+    DeleteRecordRequest -> RecordWritten, Write,
+        DELETE "/v1/namespaces/{namespace}/records/{key}"
+        => |request, _| single::delete(request)?;
+    AcquireRecordRequest -> RecordAcquired, Write,
+        POST "/v1/namespaces/{namespace}/records/{key}:acquire"
+        => |request, _| single::acquire(request)?;
+    ReleaseRecordRequest -> RecordWritten, Write,
+        POST "/v1/namespaces/{namespace}/records/{key}:release"
+        => |request, _| single::release(request)?;
+}
+
+/// A request for the service, and the function that converts its response.
+pub type Prepared<F> = ApiResult<(Request, F)>;
+
+pub trait MapResponse<A>: FnOnce(Response) -> ApiResult<A> + Send {}
+
+impl<A, F: FnOnce(Response) -> ApiResult<A> + Send> MapResponse<A> for F {}
+
+/// A protobuf request with a row in the table.
+pub trait Call: prost::Message + Name + Default + 'static {
+    type Response: prost::Message + Name;
+    /// The permission required on the queue or record. The service's authorization code lists the parts of a request
+    /// that need another one.
+    const RIGHT: Right;
+
+    fn operation() -> &'static Operation;
+
+    fn prepare(self, context: RequestContext) -> Prepared<impl MapResponse<Self::Response>>;
+}
+
+pub struct Operation {
+    /// The name in metrics and in the OpenAPI document, such as `create_batch`.
+    pub name: String,
+    /// `None` for an HTTP-only operation.
+    pub grpc: Option<&'static protocol::Method>,
+    pub request: &'static protocol::Message,
+    pub response: &'static protocol::Message,
+    pub routes: Vec<Route>,
+    /// Takes an encoded request and returns the encoded response.
+    pub serve: Serve,
+}
+
+pub struct Route {
+    pub method: Method,
+    pub path: &'static str,
+    pub body: Option<&'static str>,
+}
+
+/// Where the fields come from that the path does not set.
+pub enum Content {
+    Query,
+    Json,
+    /// The raw body is this field, and the others are in the query.
+    Raw(&'static protocol::Field),
+}
+
+impl Route {
+    pub fn content(&self, operation: &Operation) -> Content {
+        if matches!(self.method, Method::GET | Method::DELETE) {
+            return Content::Query;
+        }
+        let field = self.body.and_then(|body| operation.request.field(body));
+        match field.filter(|field| matches!(field.kind, Kind::Bytes { .. })) {
+            Some(field) => Content::Raw(field),
+            None => Content::Json,
+        }
+    }
+}
+
+type Serve = for<'a> fn(&'a Dispatcher, Bytes, Deadline) -> BoxFuture<'a, ApiResult<Vec<u8>>>;
+
+impl Operation {
+    fn new<Q: Call>(routes: Vec<Route>) -> Operation {
+        Operation {
+            name: snake_case(Q::NAME.trim_end_matches("Request")),
+            grpc: protocol::method(Q::NAME),
+            request: protocol::message(Q::NAME),
+            response: protocol::message(<Q::Response as Name>::NAME),
+            routes,
+            serve: serve::<Q>,
+        }
+    }
+
+    pub fn by_grpc_path(path: &str) -> Option<&'static Operation> {
+        static BY_PATH: LazyLock<HashMap<&str, &Operation>> = LazyLock::new(|| {
+            let paths = all().filter_map(|operation| Some((operation.grpc?.path, operation)));
+            paths.collect()
+        });
+        BY_PATH.get(path).copied()
+    }
+
+    pub fn is_read(&self) -> bool {
+        self.grpc.is_some_and(|grpc| grpc.is_read)
+            || self.routes.iter().all(|route| route.method == Method::GET)
+    }
+
+    /// The description for the OpenAPI document.
+    pub fn about(&self) -> &str {
+        self.grpc.map_or(self.request.about, |grpc| grpc.about)
+    }
+
+    /// Whether this is a write whose response is only a few bytes.
+    pub fn has_small_response(&self) -> bool {
+        let is_small = |field: &protocol::Field| {
+            let is_large = matches!(field.kind, Kind::Bytes { .. } | Kind::Message(_));
+            !field.is_list && !is_large
+        };
+        !self.is_read() && self.response.fields.iter().all(is_small)
+    }
+}
+
+fn serve<Q: Call>(
+    dispatcher: &Dispatcher,
+    request: Bytes,
+    deadline: Deadline,
+) -> BoxFuture<'_, ApiResult<Vec<u8>>> {
+    Box::pin(async move {
+        let decoded = frames::decode::<Q>(request.clone())
+            .map_err(|malformed| Problem::malformed("message", malformed))?;
+        let operation = Q::operation();
+        let sent = unknown_fields::scan_request(operation.request, &request)?;
+        drop(request);
+        let (response, carried) = dispatcher.call(decoded, &sent, deadline).await?;
+        Ok(unknown_fields::restore_carried(
+            operation.response,
+            response.encode_to_vec(),
+            &carried,
+        ))
+    })
+}
+
+fn snake_case(name: &str) -> String {
+    let mut out = String::new();
+    for letter in name.chars() {
+        if letter.is_ascii_uppercase() && !out.is_empty() {
+            out.push('_');
+        }
+        out.push(letter.to_ascii_lowercase());
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn operations_are_classified_from_their_definitions() {
+        let of = |holds: fn(&Operation) -> bool| {
+            let names = all().filter(|row| holds(row)).map(|row| row.name.as_str());
+            names.collect::<Vec<_>>()
+        };
+        assert!(of(Operation::is_read).starts_with(&["get", "list", "queue_stats"]));
+        let brief = of(Operation::has_small_response);
+        assert!(brief.starts_with(&["create", "extend", "complete", "fail", "release"]));
+        assert!(!brief.contains(&"claim") && !brief.contains(&"settle_batch"));
+        assert!(brief.contains(&"put_record") && brief.contains(&"acquire_record"));
+        let reads = of(Operation::is_read);
+        assert!(reads.contains(&"get_records") && reads.contains(&"changes"));
+        assert!(!reads.contains(&"write"));
+        let batch = Operation::by_grpc_path("/taskstore.v1.Tasks/CreateBatch").unwrap();
+        assert_eq!(batch.name, "create_batch");
+    }
+    #[test]
+    fn every_grpc_method_has_an_operation() {
+        for method in protocol::all_methods() {
+            assert!(
+                Operation::by_grpc_path(method.path).is_some(),
+                "{}",
+                method.path
+            );
+        }
+    }
+}

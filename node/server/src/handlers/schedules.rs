@@ -1,0 +1,168 @@
+//! Handlers for schedules.
+
+use prost::Message;
+use taskstore_api::v1;
+
+use super::create;
+use super::operations::{MapResponse, Prepared};
+use super::page_token;
+use super::responses::expect_response;
+use super::{RequestContext, or_new_id, page_size};
+use crate::error::{ApiResult, Problem};
+use limits::*;
+use service::request::{ListSchedules, Request, Response, Schedules};
+use service::schedules::next_tick::next_tick;
+use state::clocks::WallTime;
+use state::command::{Command, Outcome, Rejection};
+use state::id::Name;
+use state::schedule::command::{Change, Set};
+use state::schedule::row::ScheduleRow;
+use state::validate::{Bounded, REQUEST};
+
+/// Lists one schedule starting at the name, and checks that it is the requested one.
+pub fn get(request: v1::GetScheduleRequest) -> Prepared<impl MapResponse<v1::Schedule>> {
+    let (namespace, name) = names(&request.namespace, &request.name)?;
+    let list = ListSchedules {
+        namespace,
+        from: name.to_string(),
+        page_size: 1,
+    };
+    Ok((Request::ListSchedules(list), move |response| {
+        match page(response)?
+            .schedules
+            .first()
+            .filter(|row| row.name == name)
+        {
+            Some(row) => Ok(to_proto(&request.namespace, row)),
+            None => Err(Rejection::ScheduleNotFound { name }.into()),
+        }
+    }))
+}
+
+pub fn list(
+    request: v1::ListSchedulesRequest,
+) -> Prepared<impl MapResponse<v1::ListSchedulesResponse>> {
+    let page_size = page_size(request.page_size);
+    let namespace = REQUEST.name("namespace", &request.namespace)?;
+    let list = ListSchedules {
+        from: match request.page_token.as_str() {
+            "" => String::new(),
+            token => page_token::decode_schedules(token, &namespace)?,
+        },
+        namespace: namespace.clone(),
+        page_size,
+    };
+    Ok((Request::ListSchedules(list), move |response| {
+        let Schedules { schedules, next } = page(response)?;
+        let schedules = schedules
+            .iter()
+            .map(|row| to_proto(namespace.as_str(), row));
+        let next = next.map(|next| page_token::encode_schedules(&next, &namespace));
+        Ok(v1::ListSchedulesResponse {
+            schedules: schedules.collect(),
+            next_page_token: next.unwrap_or_default(),
+        })
+    }))
+}
+
+pub fn delete(
+    request: v1::DeleteScheduleRequest,
+) -> Prepared<impl MapResponse<v1::DeleteScheduleResponse>> {
+    let (namespace, name) = names(&request.namespace, &request.name)?;
+    Ok((change(Change::Delete { namespace, name }), |response| {
+        let deleted = changed(response)?.is_some();
+        Ok(v1::DeleteScheduleResponse { deleted })
+    }))
+}
+
+pub fn run(request: v1::RunScheduleRequest) -> ApiResult<Request> {
+    let (namespace, name) = names(&request.namespace, &request.name)?;
+    Ok(Request::RunSchedule {
+        namespace,
+        name,
+        id: REQUEST.new_task_id(&or_new_id(request.id))?,
+    })
+}
+
+pub fn set(
+    request: v1::SetScheduleRequest,
+    context: RequestContext,
+) -> Prepared<impl MapResponse<v1::Schedule>> {
+    let (namespace, name) = names(&request.namespace, &request.name)?;
+    REQUEST.name("queue", &request.queue)?;
+    let task = request.task.unwrap_or_default();
+    check_template(&task, context)?;
+    let schedule = v1::Schedule {
+        queue: request.queue,
+        cron: request.cron,
+        time_zone: request.time_zone,
+        every_ms: request.every_ms,
+        task: Some(task),
+        paused: request.paused,
+        ..Default::default()
+    };
+    next_tick(&schedule, context.now_ms, context.now_ms)?;
+    let set = Set {
+        namespace,
+        name,
+        definition: schedule.encode_to_vec().into(),
+        next_ms: 0,
+    };
+    Ok((change(Change::Set(set)), move |response| {
+        let missing = || Problem::internal("the service returned no schedule");
+        let row = changed(response)?.ok_or_else(missing)?;
+        Ok(to_proto(&request.namespace, &row))
+    }))
+}
+
+fn check_template(task: &v1::NewTask, context: RequestContext) -> ApiResult<()> {
+    for (field, is_empty) in [
+        ("id", task.id.is_empty()),
+        ("not_before_ms", task.not_before_ms == 0),
+        ("start_by_ms", task.start_by_ms == 0),
+        ("parent", task.parent.is_empty()),
+    ] {
+        if !is_empty {
+            let bound = "must not be set in a schedule, because it cannot apply to every run";
+            return Err(REQUEST.invalid(field, bound).into());
+        }
+    }
+    let payload_bytes = task.payload.len();
+    REQUEST.fits("payload", payload_bytes, SCHEDULE_PAYLOAD_BYTES_MAX)?;
+    task.check(REQUEST)?;
+    create::new_task(REQUEST, task.clone(), context).map(drop)
+}
+
+fn names(namespace: &str, name: &str) -> ApiResult<(Name, Name)> {
+    Ok((
+        REQUEST.name("namespace", namespace)?,
+        REQUEST.name("name", name)?,
+    ))
+}
+
+fn change(change: Change) -> Request {
+    Request::Write(Command::Schedule(change))
+}
+
+fn page(response: Response) -> ApiResult<Schedules> {
+    expect_response!(response, Response::Schedules(page) => page)
+}
+
+fn changed(response: Response) -> ApiResult<Option<ScheduleRow>> {
+    expect_response!(response, Response::Outcome(Outcome::Schedule(row)) => row?)
+}
+
+fn to_proto(namespace: &str, row: &ScheduleRow) -> v1::Schedule {
+    let last_id = match row.last_ms {
+        WallTime::NONE => String::new(),
+        last_ms => row.task_id(last_ms).to_string(),
+    };
+    v1::Schedule {
+        namespace: namespace.to_owned(),
+        name: row.name.to_string(),
+        next_ms: row.next_ms.0,
+        last_ms: row.last_ms.0,
+        last_id,
+        ..v1::Schedule::decode(&row.definition[..]).unwrap_or_default()
+    }
+}

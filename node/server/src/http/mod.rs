@@ -1,0 +1,161 @@
+//! The HTTP/JSON API. The path, query, headers and body are encoded as the same protobuf request that gRPC carries.
+
+mod headers;
+mod openapi;
+mod problem;
+pub mod routes;
+
+use axum::body::Body;
+use axum::response::{IntoResponse, Response};
+use http::header::{CONTENT_LENGTH, CONTENT_TYPE, ETAG};
+use http::{HeaderValue, Method, StatusCode};
+use http_body::Body as _;
+use percent_encoding::percent_decode_str;
+use taskstore_api::v1;
+
+use self::routes::{RouteMatch, method_matches, not_allowed};
+use crate::error::{ApiResult, Problem, Reason};
+use crate::handlers::dispatch::{Deadline, Dispatcher};
+use crate::handlers::operations::{Content, Operation, Route};
+use crate::json::{self, JsonMessage};
+use crate::net::body::read_body;
+use crate::protocol::Field;
+use limits::REQUEST_BYTES_MAX;
+
+pub async fn serve(
+    dispatcher: &Dispatcher,
+    matched: ApiResult<RouteMatch>,
+    request: http::Request<Body>,
+) -> ApiResult<Response> {
+    let deadline = Deadline::new(None);
+    let (head, body) = request.into_parts();
+    let (method, path) = (&head.method, head.uri.path());
+    if path == openapi::PATH {
+        if !method_matches(method, &Method::GET) {
+            return Err(not_allowed(method, path, &[&Method::GET]));
+        }
+        let text = openapi::DOCUMENT.as_str().into();
+        return Ok(respond(StatusCode::OK, "application/json", text));
+    }
+    let matched = match matched {
+        Err(problem) if problem.reason != Reason::InvalidField => return Err(problem),
+        matched => matched,
+    };
+    // A client that is still sending may see a connection reset instead of the 401, so read the body first.
+    let body = read_body("body", REQUEST_BYTES_MAX, body).await;
+    dispatcher.authenticate(matched.as_ref().ok().map(|matched| matched.operation))?;
+    let RouteMatch {
+        operation,
+        route,
+        params,
+    } = matched?;
+    headers::reject_unsupported(operation.request, &head.headers)?;
+    let query = query(head.uri.query().unwrap_or_default())?;
+    let body = body?;
+    let mut message = match route.content(operation) {
+        Content::Query => json::read_parameters(operation.request, &params, &query)?,
+        Content::Raw(field) => json::read_raw(operation.request, field, &params, &query, &body)?,
+        Content::Json => match query.first() {
+            Some((name, _)) => return Err(Problem::field(name, "is not a parameter of this path")),
+            None if headers::is_compressed(&head.headers) => {
+                return Err(Problem::compressed(Reason::BodyCompressed, "the body"));
+            }
+            None => json::read(operation.request, route.body, &params, &body)?,
+        },
+    };
+    headers::append_fields(operation.request, &head.headers, &mut message)?;
+    let number = |field: &Field| json::last_number(&message, field.number);
+    let is_raw = raw(operation).is_some_and(|raw| number(raw) != 0);
+    // Only the FULL view has payloads and results.
+    let view = operation.request.field("view").map(number);
+    let with_bytes = view.is_none_or(|view| view == v1::View::Full as u64);
+    let encoded = (operation.serve)(dispatcher, message.into(), deadline).await?;
+    let render = || match operation.response.field("value").filter(|_| is_raw) {
+        Some(value) => {
+            let value = json::last_bytes(&encoded, value.number).to_vec();
+            respond(StatusCode::OK, "application/octet-stream", value.into())
+        }
+        None => {
+            let json = JsonMessage::new(operation.response, &encoded, with_bytes);
+            let json = serde_json::to_vec(&json).expect("responses serialize to JSON");
+            respond(status(operation, &encoded), "application/json", json.into())
+        }
+    };
+    let Some(revision) = revision_of_record(operation, route) else {
+        return Ok(render());
+    };
+    let revision = json::last_number(&encoded, revision.number);
+    // The JSON form includes the lease, which changes without a new revision.
+    let is_weak = !is_raw && operation.response.field("lease_ms").is_some();
+    let etag = headers::etag(revision, is_weak);
+    let is_unmodified =
+        is_conditional_get(operation, route) && headers::matches_etag(revision, &head.headers);
+    let mut response = match is_unmodified {
+        true => StatusCode::NOT_MODIFIED.into_response(),
+        false => render(),
+    };
+    response.headers_mut().insert(ETAG, etag);
+    Ok(response)
+}
+
+/// Returns the response field for the ETag, if the route addresses a single record.
+pub fn revision_of_record(operation: &Operation, route: &Route) -> Option<&'static Field> {
+    let has_record = [Method::GET, Method::PUT].contains(&route.method);
+    let is_of_record = has_record && route.path.ends_with("/records/{key}");
+    operation
+        .response
+        .field("revision")
+        .filter(|_| is_of_record)
+}
+
+/// Whether the route responds to `If-None-Match` with 304.
+pub fn is_conditional_get(operation: &Operation, route: &Route) -> bool {
+    route.method == Method::GET && revision_of_record(operation, route).is_some()
+}
+
+/// Returns the request field that selects a raw value, if the operation has one.
+pub fn raw(operation: &Operation) -> Option<&'static Field> {
+    operation.request.field("raw")
+}
+
+/// Returns 201 if the response says that something was created.
+fn status(operation: &Operation, encoded: &[u8]) -> StatusCode {
+    match operation.response.field("existed") {
+        Some(existed) if json::last_number(encoded, existed.number) == 0 => StatusCode::CREATED,
+        _ => StatusCode::OK,
+    }
+}
+
+/// Parses a query string. Repeated parameters are rejected.
+fn query(query: &str) -> ApiResult<Vec<(String, String)>> {
+    let mut parameters: Vec<(String, String)> = Vec::new();
+    for pair in query.split('&').filter(|pair| !pair.is_empty()) {
+        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+        let (name, value) = (decode(name)?, decode(value)?);
+        if parameters.iter().any(|(before, _)| *before == name) {
+            return Err(Problem::field(name, "must not be repeated"));
+        }
+        parameters.push((name, value));
+    }
+    Ok(parameters)
+}
+
+fn decode(text: &str) -> ApiResult<String> {
+    let spaced = text.replace('+', " ");
+    let decoded = String::from_utf8(percent_decode_str(&spaced).collect());
+    decoded.map_err(|_| Problem::field("query", "must be valid UTF-8 after percent-decoding"))
+}
+
+fn respond(status: StatusCode, content_type: &'static str, body: Body) -> Response {
+    let content_type = HeaderValue::from_static(content_type);
+    (status, [(CONTENT_TYPE, content_type)], body).into_response()
+}
+
+/// Drops the body of a HEAD response, but keeps its length.
+pub fn without_body(response: Response) -> Response {
+    let (mut head, body) = response.into_parts();
+    if let Some(length) = body.size_hint().exact() {
+        head.headers.insert(CONTENT_LENGTH, length.into());
+    }
+    Response::from_parts(head, Body::empty())
+}

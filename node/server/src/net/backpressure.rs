@@ -1,0 +1,223 @@
+//! Backpressure for clients that do not read their responses. Limits the memory of unread responses per connection and
+//! in total. Otherwise a client could pipeline a thousand requests and make the member buffer every response.
+
+use std::convert::Infallible;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::HeaderMap;
+use http_body::{Frame, SizeHint};
+
+use super::connection::ConnectionState;
+use crate::error::{ApiResult, Problem, Reason};
+use limits::{UNREAD_BYTES_MAX, UNREAD_CONNECTION_BYTES_MAX};
+
+/// A connection that reads nothing of its pending responses for this long is closed.
+pub const STALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// Responses are sent in chunks, so that progress is visible.
+pub const CHUNK_BYTES: usize = 64 << 10;
+/// A response up to this size is always sent, because it may be the client's only proof that a write was applied.
+const SMALL_BYTES: usize = 16 << 10;
+const RETRY_MS: u64 = 1_000;
+
+/// The bytes of all unread responses on a port.
+#[derive(Clone, Default)]
+pub struct ResponseBudget(Arc<AtomicUsize>);
+
+/// One response's share of the budget. Its chunks share a buffer, so it is released with the last chunk.
+pub struct ResponsePermit {
+    bytes: usize,
+    all: ResponseBudget,
+    connection: Arc<ConnectionState>,
+}
+
+impl ResponsePermit {
+    fn is_available(all: &ResponseBudget, connection: &ConnectionState) -> bool {
+        all.0.load(Ordering::Relaxed) < UNREAD_BYTES_MAX
+            && connection.unread_bytes.load(Ordering::Relaxed) < UNREAD_CONNECTION_BYTES_MAX
+    }
+
+    /// Returns `None` if `bytes` would exceed a limit.
+    fn take(
+        bytes: usize,
+        all: &ResponseBudget,
+        connection: &Arc<ConnectionState>,
+    ) -> Option<ResponsePermit> {
+        let total = all.0.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        let per_connection = connection.unread_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        let permit = ResponsePermit {
+            bytes,
+            all: all.clone(),
+            connection: connection.clone(),
+        };
+        let fits = total <= UNREAD_BYTES_MAX && per_connection <= UNREAD_CONNECTION_BYTES_MAX;
+        (fits || bytes <= SMALL_BYTES).then_some(permit)
+    }
+
+    /// Merges the permit of another response on the same connection.
+    pub fn join(&mut self, mut other: ResponsePermit) {
+        self.bytes += std::mem::take(&mut other.bytes);
+    }
+}
+
+impl Drop for ResponsePermit {
+    fn drop(&mut self) {
+        self.all.0.fetch_sub(self.bytes, Ordering::Relaxed);
+        let per_connection = &self.connection.unread_bytes;
+        per_connection.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
+struct Chunk {
+    bytes: Bytes,
+    permit: Arc<ResponsePermit>,
+}
+
+impl AsRef<[u8]> for Chunk {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl Drop for Chunk {
+    fn drop(&mut self) {
+        let taken = &self.permit.connection.chunks_sent;
+        taken.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+pub struct ResponseBody {
+    rest: Bytes,
+    permit: Arc<ResponsePermit>,
+    trailers: Option<HeaderMap>,
+}
+
+impl ResponseBody {
+    pub fn new(bytes: Bytes, permit: ResponsePermit, trailers: Option<HeaderMap>) -> ResponseBody {
+        ResponseBody {
+            rest: bytes,
+            permit: Arc::new(permit),
+            trailers,
+        }
+    }
+
+    pub fn chunk(&mut self) -> Option<Bytes> {
+        if self.rest.is_empty() {
+            return None;
+        }
+        let bytes = self.rest.split_to(self.rest.len().min(CHUNK_BYTES));
+        let permit = self.permit.clone();
+        Some(Bytes::from_owner(Chunk { bytes, permit }))
+    }
+}
+
+impl http_body::Body for ResponseBody {
+    type Data = Bytes;
+    type Error = Infallible;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        _: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+        let frame = match self.chunk() {
+            Some(chunk) => Some(Frame::data(chunk)),
+            None => self.trailers.take().map(Frame::trailers),
+        };
+        Poll::Ready(frame.map(Ok))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.rest.is_empty() && self.trailers.is_none()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        match self.trailers {
+            // gRPC responses have no `Content-Length`.
+            Some(_) => SizeHint::default(),
+            None => SizeHint::with_exact(self.rest.len() as u64),
+        }
+    }
+}
+
+impl ResponseBudget {
+    /// Rejects a request while the budget is exhausted, unless its response is small. So a client that never reads
+    /// cannot keep others from settling tasks.
+    pub fn admit(&self, has_small_response: bool, connection: &ConnectionState) -> ApiResult<()> {
+        match has_small_response || ResponsePermit::is_available(self, connection) {
+            true => Ok(()),
+            false => Err(limit_exceeded(Reason::Quota)),
+        }
+    }
+
+    /// Reserves memory for a response, which must be dropped on failure. For a write the error is `OUTCOME_UNKNOWN`,
+    /// and a retry with the same ids returns the original result.
+    pub fn take(
+        &self,
+        bytes: usize,
+        is_read: bool,
+        connection: &Arc<ConnectionState>,
+    ) -> ApiResult<ResponsePermit> {
+        let permit = ResponsePermit::take(bytes, self, connection);
+        connection.response_queued.notify_one();
+        permit.ok_or_else(|| {
+            limit_exceeded(match is_read {
+                true => Reason::Quota,
+                false => Reason::OutcomeUnknown,
+            })
+        })
+    }
+}
+
+fn limit_exceeded(reason: Reason) -> Problem {
+    let bound = format!(
+        "limit exceeded: {UNREAD_CONNECTION_BYTES_MAX} bytes of unread responses per connection, \
+         {UNREAD_BYTES_MAX} in total"
+    );
+    Problem::new(reason, bound).retry_after_ms(RETRY_MS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_connection_that_reads_nothing_is_stalled() {
+        let (all, connection) = (
+            ResponseBudget::default(),
+            Arc::new(ConnectionState::default()),
+        );
+        let permit = ResponsePermit::take(2 * CHUNK_BYTES, &all, &connection).expect("room");
+        let mut response = ResponseBody::new(vec![7; 2 * CHUNK_BYTES].into(), permit, None);
+        connection.response_queued.notify_one();
+        let mut stalled = Box::pin(connection.stalled(Duration::ZERO));
+        assert!(futures::poll!(&mut stalled).is_pending());
+        // Sending a chunk counts as progress.
+        drop(response.chunk());
+        tokio::time::sleep(Duration::from_millis(2)).await;
+        assert!(futures::poll!(&mut stalled).is_pending());
+        stalled.await;
+        // The chunks share one buffer, so sending one frees nothing.
+        assert_eq!(all.0.load(Ordering::Relaxed), 2 * CHUNK_BYTES);
+        drop(response);
+        assert_eq!(all.0.load(Ordering::Relaxed), 0);
+        connection.response_queued.notify_one();
+        let mut idle = Box::pin(connection.stalled(Duration::ZERO));
+        assert!(futures::poll!(&mut idle).is_pending());
+        tokio::time::sleep(Duration::from_millis(2)).await;
+        assert!(futures::poll!(&mut idle).is_pending(), "nothing to take");
+    }
+
+    #[test]
+    fn the_total_limit_applies_across_connections() {
+        let all = ResponseBudget::default();
+        let hold = || ResponsePermit::take(UNREAD_CONNECTION_BYTES_MAX, &all, &Arc::default());
+        let held: Vec<ResponsePermit> = std::iter::from_fn(hold).take(100).collect();
+        assert_eq!(held.len(), UNREAD_BYTES_MAX / UNREAD_CONNECTION_BYTES_MAX);
+        drop(held);
+        assert!(hold().is_some());
+    }
+}

@@ -1,0 +1,155 @@
+//! The entry point of the client port. Detects the protocol of a request, and applies the checks and limits that all
+//! protocols share.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use http::header::{CONNECTION, CONTENT_TYPE};
+use http::{HeaderMap, HeaderValue, Method, Version};
+use http_body_util::BodyExt;
+use taskstore_api::{INCARNATION_HEADER, frames};
+use tonic::Status;
+
+use crate::auth::Token;
+use crate::auth::origin_check::OriginCheck;
+use crate::error::{ApiResult, Problem};
+use crate::grpc::{self, stream};
+use crate::handlers::dispatch::Dispatcher;
+use crate::handlers::operations::Operation;
+use crate::http::routes::{RouteMatch, route};
+use crate::net::backpressure::ResponseBody;
+use crate::net::connection::ConnectionState;
+use crate::port::{self, ClientPort};
+use crate::{sqs, ui};
+
+/// Returns the service of the client port. `incarnation` is this member's.
+pub fn router(dispatcher: Dispatcher, incarnation: u16, origin_check: OriginCheck) -> axum::Router {
+    let port = Arc::new(ClientPort {
+        dispatcher,
+        incarnation,
+        origin_check,
+        requests: Default::default(),
+        responses: Default::default(),
+    });
+    axum::Router::new().fallback(move |request: Request| port.clone().serve(request))
+}
+
+enum Target {
+    Grpc(Option<&'static Operation>),
+    Http(ApiResult<RouteMatch>),
+    Sqs,
+}
+
+impl ClientPort {
+    /// Every response, including errors, carries this member's incarnation.
+    async fn serve(self: Arc<Self>, request: Request) -> Response {
+        let is_head = *request.method() == Method::HEAD;
+        let is_http1 = request.version() < Version::HTTP_2;
+        let protocol = Protocol::of(request.headers());
+        let precheck = port::check_incarnation_header(self.incarnation, request.headers());
+        let result = match precheck.and_then(|()| self.origin_check.check(&request)) {
+            Ok(()) if protocol == Protocol::Grpc && request.uri().path() == frames::PATH => {
+                stream::connect(&self, request)
+            }
+            Ok(()) => self.serve_unary(protocol, request).await,
+            Err(problem) => Err(problem),
+        };
+        let mut response = result.unwrap_or_else(|problem| match protocol {
+            Protocol::Grpc => Status::from(problem).into_http(),
+            Protocol::Http => problem.into_response(),
+            Protocol::Sqs => sqs::error_response(problem),
+        });
+        let headers = response.headers_mut();
+        headers.insert(INCARNATION_HEADER, self.incarnation.into());
+        // During shutdown, close an HTTP/1 connection with its next response: closing it while idle could race with a
+        // new request. HTTP/2 gets a GOAWAY from the listener.
+        if is_http1 && self.dispatcher.is_closing() {
+            headers.insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+        match is_head {
+            // hyper strips the body of a HEAD response for HTTP/1, but not for HTTP/2.
+            true => crate::http::without_body(response),
+            false => response,
+        }
+    }
+
+    async fn serve_unary(&self, protocol: Protocol, request: Request) -> ApiResult<Response> {
+        let path = request.uri().path();
+        let target = match protocol {
+            Protocol::Grpc => Target::Grpc(Operation::by_grpc_path(path)),
+            Protocol::Http => Target::Http(route(request.method(), path)),
+            Protocol::Sqs => Target::Sqs,
+        };
+        let operation = match &target {
+            Target::Grpc(operation) => *operation,
+            Target::Http(Ok(matched)) => Some(matched.operation),
+            Target::Http(Err(_)) | Target::Sqs => None,
+        };
+        let connection = ConnectionState::of(&request);
+        self.responses.admit(
+            operation.is_some_and(Operation::has_small_response),
+            &connection,
+        )?;
+        let is_read = matches!(*request.method(), Method::GET | Method::HEAD)
+            || operation.is_some_and(Operation::is_read);
+        let (head, body) = request.into_parts();
+        let (body, request_permit) = self.requests.count(body);
+        let dispatcher = self
+            .dispatcher
+            .for_client(|| port::credentials(Token::bearer(&head.headers), &connection));
+        let request = Request::from_parts(head, body);
+        let response = async {
+            match target {
+                Target::Grpc(operation) => grpc::serve(&dispatcher, operation, request).await,
+                Target::Http(matched) => {
+                    let file = ui::serve(&request);
+                    match file {
+                        Some(file) => buffer(file?).await,
+                        None => {
+                            buffer(crate::http::serve(&dispatcher, matched, request).await?).await
+                        }
+                    }
+                }
+                Target::Sqs => {
+                    let is_https = matches!(self.origin_check, OriginCheck::Https);
+                    buffer(sqs::serve(&dispatcher, is_https, request).await?).await
+                }
+            }
+        };
+        let result = port::with_timeout(response).await;
+        request_permit.check()?;
+        let (head, bytes) = result?.into_parts();
+        let permit = self.responses.take(bytes.len(), is_read, &connection)?;
+        let trailers = (protocol == Protocol::Grpc).then(|| grpc::trailers(&Status::ok("")));
+        let response = ResponseBody::new(bytes, permit, trailers);
+        Ok(Response::from_parts(head, Body::new(response)))
+    }
+}
+
+async fn buffer(response: Response) -> ApiResult<http::Response<Bytes>> {
+    let (head, body) = response.into_parts();
+    let body = body.collect().await;
+    let body = body.map_err(|_| Problem::internal("failed to encode the response"))?;
+    Ok(http::Response::from_parts(head, body.to_bytes()))
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Protocol {
+    Grpc,
+    Http,
+    Sqs,
+}
+
+impl Protocol {
+    fn of(headers: &HeaderMap) -> Protocol {
+        let content_type = headers.get(CONTENT_TYPE).map(|value| value.as_bytes());
+        match content_type.is_some_and(|value| value.starts_with(b"application/grpc")) {
+            true => Protocol::Grpc,
+            false if sqs::matches(headers) => Protocol::Sqs,
+            false => Protocol::Http,
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Errors in the format of the AWS SDKs: a type in the body, and the legacy query protocol code in a header.
+
+use axum::response::Response;
+use http::{HeaderValue, StatusCode};
+use serde::Serialize;
+use serde_json::json;
+
+use super::respond;
+use crate::error::{DETAIL_BYTES_MAX, Problem, Reason};
+use state::validate::shortened;
+
+macro_rules! error_codes {
+    ($($variant:ident: $name:literal, $code:literal, $status:literal;)+) => {
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub enum ErrorCode {
+            $($variant,)+
+        }
+
+        impl ErrorCode {
+            /// The type, the legacy code and the HTTP status.
+            fn row(self) -> (&'static str, &'static str, u16) {
+                match self {
+                    $(ErrorCode::$variant => ($name, $code, $status),)+
+                }
+            }
+        }
+    };
+}
+
+error_codes! {
+    QueueDoesNotExist: "QueueDoesNotExist", "AWS.SimpleQueueService.NonExistentQueue", 400;
+    QueueNameExists: "QueueNameExists", "QueueAlreadyExists", 400;
+    ReceiptHandleIsInvalid: "ReceiptHandleIsInvalid", "ReceiptHandleIsInvalid", 400;
+    EmptyBatchRequest: "EmptyBatchRequest", "AWS.SimpleQueueService.EmptyBatchRequest", 400;
+    TooManyEntriesInBatchRequest: "TooManyEntriesInBatchRequest", "AWS.SimpleQueueService.TooManyEntriesInBatchRequest", 400;
+    BatchRequestTooLong: "BatchRequestTooLong", "AWS.SimpleQueueService.BatchRequestTooLong", 400;
+    BatchEntryIdsNotDistinct: "BatchEntryIdsNotDistinct", "AWS.SimpleQueueService.BatchEntryIdsNotDistinct", 400;
+    InvalidBatchEntryId: "InvalidBatchEntryId", "AWS.SimpleQueueService.InvalidBatchEntryId", 400;
+    InvalidAttributeName: "InvalidAttributeName", "InvalidAttributeName", 400;
+    InvalidAttributeValue: "InvalidAttributeValue", "InvalidAttributeValue", 400;
+    InvalidParameterValue: "InvalidParameterValue", "InvalidParameterValue", 400;
+    MissingParameter: "MissingParameter", "MissingParameter", 400;
+    Serialization: "SerializationException", "SerializationException", 400;
+    UnsupportedOperation: "UnsupportedOperation", "AWS.SimpleQueueService.UnsupportedOperation", 400;
+    UnrecognizedClient: "UnrecognizedClientException", "UnrecognizedClientException", 403;
+    AccessDenied: "AccessDeniedException", "AccessDeniedException", 403;
+    RequestThrottled: "RequestThrottled", "RequestThrottled", 429;
+    ServiceUnavailable: "ServiceUnavailable", "ServiceUnavailable", 503;
+    InternalFailure: "InternalFailure", "InternalFailure", 500;
+}
+
+pub type SqsResult<T> = Result<T, SqsError>;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SqsError {
+    pub code: ErrorCode,
+    pub message: String,
+}
+
+/// The error of one batch entry.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct BatchError {
+    id: String,
+    sender_fault: bool,
+    code: &'static str,
+    message: String,
+}
+
+impl SqsError {
+    pub fn new(code: ErrorCode, message: impl Into<String>) -> SqsError {
+        SqsError {
+            code,
+            message: shortened(message.into(), DETAIL_BYTES_MAX),
+        }
+    }
+
+    pub fn invalid_value(message: impl Into<String>) -> SqsError {
+        SqsError::new(ErrorCode::InvalidParameterValue, message)
+    }
+
+    pub fn missing(parameter: &str) -> SqsError {
+        let message = format!("The request must contain the parameter {parameter}.");
+        SqsError::new(ErrorCode::MissingParameter, message)
+    }
+
+    fn is_sender_fault(&self) -> bool {
+        self.code.row().2 < 500
+    }
+
+    pub fn into_entry(self, id: String) -> BatchError {
+        BatchError {
+            id,
+            sender_fault: self.is_sender_fault(),
+            code: self.code.row().1,
+            message: self.message,
+        }
+    }
+
+    pub fn into_response(self) -> Response {
+        let (name, code, status) = self.code.row();
+        let side = match self.is_sender_fault() {
+            true => "Sender",
+            false => "Receiver",
+        };
+        let body = json!({"__type": format!("com.amazonaws.sqs#{name}"), "message": self.message});
+        let mut response = respond(body.to_string().into());
+        *response.status_mut() =
+            StatusCode::from_u16(status).expect("the table has valid status codes");
+        let code = HeaderValue::from_str(&format!("{code};{side}"));
+        let code = code.expect("the table holds ASCII");
+        response.headers_mut().insert("x-amzn-query-error", code);
+        response
+    }
+}
+
+impl From<Problem> for SqsError {
+    fn from(problem: Problem) -> SqsError {
+        let code = match problem.reason {
+            Reason::NoLeader
+            | Reason::NotReady
+            | Reason::OutcomeUnknown
+            | Reason::WrongIncarnation => ErrorCode::ServiceUnavailable,
+            Reason::QueueFull | Reason::Quota | Reason::DiskHighWater => {
+                ErrorCode::RequestThrottled
+            }
+            Reason::TokenMissing | Reason::TokenExpired | Reason::TokenInvalid => {
+                ErrorCode::UnrecognizedClient
+            }
+            Reason::NotAllowed | Reason::OtherSite => ErrorCode::AccessDenied,
+            Reason::FeatureNotActive => ErrorCode::UnsupportedOperation,
+            Reason::Internal => ErrorCode::InternalFailure,
+            _ => ErrorCode::InvalidParameterValue,
+        };
+        SqsError::new(code, problem.detail)
+    }
+}

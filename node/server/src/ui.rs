@@ -1,0 +1,60 @@
+//! Serves the web UI: static files, embedded in the binary, that get all their data from the HTTP API.
+
+use axum::body::Body;
+use axum::response::{IntoResponse, Response};
+use http::header::{
+    ACCEPT, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, LOCATION, REFERRER_POLICY, VARY,
+    X_CONTENT_TYPE_OPTIONS,
+};
+use http::{HeaderMap, Method, Request, StatusCode};
+
+use crate::error::ApiResult;
+use crate::http::routes::{method_matches, not_allowed};
+
+const HTML: &str = "text/html; charset=utf-8";
+const CSS: &str = "text/css; charset=utf-8";
+const SCRIPT: &str = "text/javascript; charset=utf-8";
+
+/// Path, content type and content.
+const FILES: [(&str, &str, &str); 3] = [
+    ("/ui/", HTML, include_str!("page/index.html")),
+    ("/ui/style.css", CSS, include_str!("page/style.css")),
+    ("/ui/script.js", SCRIPT, include_str!("page/script.js")),
+];
+
+/// The UI may load only its own files and connect only to the member that served it. Its icon is a data URL.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; \
+                      base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+
+/// Returns `None` if the request is not for the UI.
+pub fn serve(request: &Request<Body>) -> Option<ApiResult<Response>> {
+    let (method, path) = (request.method(), request.uri().path());
+    let is_redirect = path == "/ui" || path == "/" && wants_html(request.headers());
+    let found = FILES.iter().find(|(file_path, _, _)| *file_path == path);
+    if !is_redirect && found.is_none() {
+        return None;
+    }
+    if !method_matches(method, &Method::GET) {
+        return Some(Err(not_allowed(method, path, &[&Method::GET])));
+    }
+    Some(Ok(match found {
+        // A relative URL also works behind a proxy that adds a path prefix.
+        None => (StatusCode::FOUND, [(LOCATION, "ui/"), (VARY, "accept")]).into_response(),
+        Some((_, content_type, text)) => {
+            let headers = [
+                (CONTENT_TYPE, *content_type),
+                (CONTENT_SECURITY_POLICY, POLICY),
+                (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+                (REFERRER_POLICY, "no-referrer"),
+                // Otherwise browsers would keep the old UI after an upgrade.
+                (CACHE_CONTROL, "no-cache"),
+            ];
+            (headers, Body::from(*text)).into_response()
+        }
+    }))
+}
+
+fn wants_html(headers: &HeaderMap) -> bool {
+    let accepted = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
+    accepted.is_some_and(|accepted| accepted.contains("text/html"))
+}
