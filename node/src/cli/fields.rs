@@ -1,167 +1,231 @@
-//! The fields of a message as options of the command line, named and described as in the protocol. A new field needs no
-//! code here.
+//! Fields of the protocol as people write them, in files and on the command line. `keep_ms: 172800000` of the HTTP API
+//! is `keep: 2d` here. A new field needs no code here.
 
-use std::marker::PhantomData;
-
+use anyhow::anyhow;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use clap::builder::{PossibleValuesParser, TypedValueParser};
-use clap::error::Error;
-use clap::{Arg, ArgAction, ArgMatches, Command, FromArgMatches};
 use prost::{Message, Name};
-use serde_json::Value;
-use taskstore_api::Method;
+use serde_json::{Map, Value};
+use taskstore_api::v1;
 
-use super::setting::{Setting, Values, message};
-use server::json::read_parameters;
+use super::duration::{exact, ms, parse};
+use server::json::{self, Shown};
 use server::protocol::{self, Field, Kind};
 
-/// Which fields of a message a command has.
-pub trait Options: Clone + Send + Sync + 'static {
-    type Of: Message + Name + Default;
-    /// Fields that are given by their place, and not by name.
-    const PLACES: &[&str] = &[];
-    /// Fields that the command lacks, or has in its own way.
-    const WITHOUT: &[&str] = &[];
-    /// The option without which the others mean nothing.
-    const NEEDED: Option<&str> = None;
-    /// Whether names and values are those of files: `--keep 2d` instead of `--keep-ms 172800000`.
-    const AS_IN_FILES: bool = false;
+/// The word for the value 0 of a rule, which people could take for "none at all".
+const DEFAULT: &str = "default";
+
+/// Values by the names that the HTTP API has for them.
+pub type Values = Map<String, Value>;
+
+/// A field as people write it.
+#[derive(Debug, Clone, Copy)]
+pub struct Setting {
+    pub field: &'static Field,
+    /// Whether 0 stands for a default.
+    has_default: bool,
 }
 
-/// The options of a command that makes one call. The ids and names that the call is about are given by their place.
-pub type Request<Q> = Fields<Call<Q>>;
-
-#[derive(Debug, Clone)]
-pub struct Call<Q>(PhantomData<Q>);
-
-impl<Q: Method + Name> Options for Call<Q> {
-    type Of = Q;
-    const PLACES: &[&str] = &["id", "name", "queue", "queues"];
-    /// `key` names the lease of a record, and `--full` sets the view.
-    const WITHOUT: &[&str] = &["key", "view", "min_revision"];
+/// Returns the settings of a message.
+pub fn settings(of: &'static protocol::Message) -> impl Iterator<Item = Setting> {
+    of.fields.iter().map(move |field| Setting::of(of, field))
 }
 
-/// The values that a command line gives to the fields of a message.
-#[derive(Debug, Clone)]
-pub struct Fields<O> {
-    pub given: Values,
-    of: PhantomData<O>,
+/// Returns the name of a field without its unit.
+pub fn plain_name(name: &str) -> String {
+    let words = name.split('_').filter(|word| *word != "ms");
+    words.collect::<Vec<_>>().join("_")
 }
 
-impl<O: Options> Fields<O> {
-    /// Returns the message, with the namespace if it has one.
-    pub fn message(&self, namespace: &str) -> anyhow::Result<O::Of> {
-        let mut values = self.given.clone();
-        if protocol::message(O::Of::NAME).field("namespace").is_some() {
-            values.insert("namespace".to_owned(), namespace.into());
+impl Setting {
+    pub fn of(message: &protocol::Message, field: &'static Field) -> Setting {
+        let has_default = message.name == v1::QueueRules::NAME;
+        Setting { field, has_default }
+    }
+
+    pub fn name(self) -> String {
+        plain_name(self.field.name)
+    }
+
+    fn is_time(self) -> bool {
+        self.name() != self.field.name
+    }
+
+    /// Returns what stands for a value in a description.
+    pub fn form(self) -> &'static str {
+        match self.field.kind {
+            _ if self.is_time() => "TIME",
+            Kind::Flag => "true|false",
+            _ => "NUMBER",
         }
-        message(&values)
-    }
-}
-
-fn fields<O: Options>() -> impl Iterator<Item = &'static Field> {
-    let fields = protocol::message(O::Of::NAME).fields.iter();
-    fields.filter(|field| field.name != "namespace" && !O::WITHOUT.contains(&field.name))
-}
-
-/// Returns the names by which clap knows the options of a message.
-pub fn names<O: Options>() -> impl Iterator<Item = &'static str> {
-    fields::<O>().map(|field| field.name)
-}
-
-/// Returns the name of an option. Where there may be several values, the option names a single one.
-fn option(field: &Field) -> String {
-    let name = field.name.replace('_', "-");
-    match name.strip_suffix('s') {
-        Some(single) if field.is_list => single.to_owned(),
-        _ if name == "lease-token" => "token".to_owned(),
-        _ => name,
-    }
-}
-
-fn argument<O: Options>(field: &'static Field) -> Arg {
-    let name = field.name;
-    let argument = Arg::new(name).help(field.about.trim_end_matches('.'));
-    if O::AS_IN_FILES {
-        let setting = Setting::of(protocol::message(O::Of::NAME), field);
-        return argument
-            .long(setting.name().replace('_', "-"))
-            .value_name(setting.form())
-            .value_parser(move |text: &str| setting.read(text));
-    }
-    let is_place = O::PLACES.contains(&name);
-    let argument = match is_place {
-        true => argument.required(true),
-        false => argument.long(option(field)).required(field.is_required),
-    };
-    let argument = match O::NEEDED.filter(|needed| *needed != name) {
-        Some(needed) => argument.requires(needed),
-        None => argument,
-    };
-    if is_switch::<O>(field) {
-        return argument.action(ArgAction::SetTrue);
-    }
-    let argument = match field.is_list {
-        true if is_place => argument.num_args(1..),
-        true => argument.action(ArgAction::Append),
-        false => argument,
-    };
-    let argument = argument.value_name(option(field).replace('-', "_").to_uppercase());
-    if let Kind::Name(names) = &field.kind {
-        let names = names.all().into_iter().map(str::to_lowercase);
-        let names = PossibleValuesParser::new(names);
-        return argument.value_parser(names.map(|name| Value::from(name.to_uppercase())));
-    }
-    argument.value_parser(move |text: &str| {
-        let text = match field.kind {
-            Kind::Bytes { .. } => STANDARD.encode(text),
-            _ => text.to_owned(),
-        };
-        let one = [(field.name.to_owned(), text.clone())];
-        let read = read_parameters(protocol::message(O::Of::NAME), &[], &one);
-        read.map(|_| Value::from(text))
-            .map_err(|problem| problem.detail)
-    })
-}
-
-fn is_switch<O: Options>(field: &Field) -> bool {
-    matches!(field.kind, Kind::Flag) && !O::AS_IN_FILES
-}
-
-impl<O: Options> clap::Args for Fields<O> {
-    fn augment_args(command: Command) -> Command {
-        command.args(fields::<O>().map(argument::<O>))
     }
 
-    fn augment_args_for_update(command: Command) -> Command {
-        Self::augment_args(command)
-    }
-}
-
-impl<O: Options> FromArgMatches for Fields<O> {
-    fn from_arg_matches(found: &ArgMatches) -> Result<Self, Error> {
-        let value = |field: &Field| {
-            if is_switch::<O>(field) {
-                return found.get_flag(field.name).then(|| true.into());
+    /// Reads a value.
+    pub fn read(self, text: &str) -> Result<Value, String> {
+        if self.has_default && text == DEFAULT {
+            return Ok(match self.field.kind {
+                Kind::Flag => false.into(),
+                _ => 0.into(),
+            });
+        }
+        if self.field.is_list {
+            return match self.field.kind {
+                Kind::Text => Ok(text.split_whitespace().collect()),
+                _ => Err("cannot be set here".to_owned()),
+            };
+        }
+        let number = match &self.field.kind {
+            Kind::Text => return Ok(text.into()),
+            Kind::Bytes { .. } => return Ok(STANDARD.encode(text).into()),
+            // YAML has these spellings.
+            Kind::Flag => match text {
+                "true" | "True" | "TRUE" => return Ok(true.into()),
+                "false" | "False" | "FALSE" => return Ok(false.into()),
+                _ => return Err("must be true or false".to_owned()),
+            },
+            _ if self.is_time() => parse(text).map(ms)?,
+            Kind::Number { max } => {
+                let number = text.parse().ok().filter(|number| number <= max);
+                number.ok_or_else(|| format!("must be a whole number, {max} at most"))?
             }
-            let mut values = found.get_many::<Value>(field.name)?;
-            if !field.is_list {
-                return values.next().cloned();
-            }
-            // One option may name several values.
-            let items = values.filter_map(Value::as_str);
-            Some(items.flat_map(|text| text.split(',')).collect())
+            _ => return Err("cannot be set here".to_owned()),
         };
-        let given = fields::<O>().filter_map(|field| Some((field.name.to_owned(), value(field)?)));
-        Ok(Fields {
-            given: given.collect(),
-            of: PhantomData,
-        })
+        match number {
+            0 if self.has_default => Err(format!("must be more than 0, or {DEFAULT}")),
+            number => Ok(number.into()),
+        }
     }
 
-    fn update_from_arg_matches(&mut self, found: &ArgMatches) -> Result<(), Error> {
-        *self = Self::from_arg_matches(found)?;
-        Ok(())
+    /// Writes a value as `read` takes it.
+    pub fn shown(self, value: &Value) -> String {
+        match value.as_u64() {
+            Some(0) if self.has_default => DEFAULT.to_owned(),
+            Some(time) if self.is_time() => exact(time),
+            _ => value.to_string(),
+        }
+    }
+
+    /// Returns the value of this setting among those of a message.
+    pub fn value(self, values: &Values) -> &Value {
+        values.get(self.field.name).unwrap_or(&Value::Null)
+    }
+}
+
+/// Returns all values of a message, also of fields that are not set.
+pub fn values<M: Message + Name>(message: &M) -> Values {
+    let encoded = message.encode_to_vec();
+    let shown = Shown::new(protocol::message(M::NAME), &encoded, true);
+    match serde_json::to_value(shown) {
+        Ok(Value::Object(values)) => values,
+        other => panic!("a message is shown as an object, and not as {other:?}"),
+    }
+}
+
+pub fn message<M: Message + Name + Default>(values: &Values) -> anyhow::Result<M> {
+    let (of, json) = (protocol::message(M::NAME), serde_json::to_vec(values)?);
+    let encoded = json::read(of, None, &[], &json);
+    let encoded = encoded.map_err(|problem| anyhow!(problem.detail))?;
+    Ok(M::decode(&encoded[..])?)
+}
+
+/// Describes each difference in these settings: what was, and what is.
+pub fn changes(
+    among: impl Iterator<Item = Setting>,
+    before: &Values,
+    after: &Values,
+) -> Vec<String> {
+    let described = among.flat_map(|setting| {
+        let (name, before, after) = (setting.name(), setting.value(before), setting.value(after));
+        match (&setting.field.kind, before, after) {
+            _ if before == after => vec![],
+            (Kind::Message(inner), Value::Object(before), Value::Object(after)) => {
+                let inner = settings(protocol::at(*inner));
+                let inner = changes(inner, before, after).into_iter();
+                inner.map(|change| format!("{name}.{change}")).collect()
+            }
+            (Kind::Bytes { .. }, ..) => vec![format!("{name} changed")],
+            _ => {
+                let (before, after) = (setting.shown(before), setting.shown(after));
+                vec![format!("{name} {before} -> {after}")]
+            }
+        }
+    });
+    described.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rule(name: &str) -> Setting {
+        let mut rules = settings(protocol::message(v1::QueueRules::NAME));
+        rules.find(|rule| rule.name() == name).unwrap()
+    }
+
+    #[test]
+    fn a_value_is_read_as_it_is_written() {
+        for (name, text, value) in [
+            ("keep", "2d", 172_800_000),
+            ("starts_per", "1m", 60_000),
+            ("retry_first", "500ms", 500),
+            ("keep_tasks", "1000", 1_000),
+            ("running_max", "5", 5),
+            ("running_max", DEFAULT, 0),
+            ("keep", DEFAULT, 0),
+        ] {
+            let rule = rule(name);
+            assert_eq!(rule.read(text), Ok(value.into()), "{name}");
+            assert_eq!(rule.shown(&value.into()), text, "{name}");
+        }
+    }
+
+    #[test]
+    fn what_could_be_misunderstood_is_refused() {
+        for (name, text, said) in [
+            ("keep", "172800000", "with its unit"),
+            ("keep", "0s", "more than 0, or default"),
+            ("running_max", "0", "more than 0, or default"),
+            ("running_max", "5s", "a whole number, 4294967295 at most"),
+            ("running_max", "4294967296", "4294967295 at most"),
+            ("running_max", "-1", "a whole number"),
+        ] {
+            let refused = rule(name).read(text).unwrap_err();
+            assert!(refused.contains(said), "{name} {text}: {refused}");
+        }
+    }
+
+    #[test]
+    fn each_difference_is_described_also_within_a_message() {
+        let before = v1::CreateRequest {
+            queue: "mail".into(),
+            task: Some(v1::NewTask {
+                lease_ms: 60_000,
+                payload: "a".into(),
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let after = v1::CreateRequest {
+            queue: "two mails".into(),
+            task: Some(v1::NewTask {
+                priority: 5,
+                payload: "b".into(),
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let of = settings(protocol::message(v1::CreateRequest::NAME));
+        let found = changes(of, &values(&before), &values(&after));
+        let expected = [
+            r#"queue "mail" -> "two mails""#,
+            "task.payload changed",
+            "task.priority 0 -> 5",
+            "task.lease 1m -> 0ms",
+        ];
+        assert_eq!(found, expected);
+        assert_eq!(
+            message::<v1::CreateRequest>(&values(&after)).unwrap(),
+            after
+        );
     }
 }
