@@ -33,4 +33,4 @@
 
 pub mod app;
 pub mod cli;
-pub mod jobs;
+pub mod background;

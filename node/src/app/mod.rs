@@ -28,8 +28,8 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use self::disk::Opened;
-use self::ports::{ClientDoor, Ports};
-use crate::jobs::{fence, high_water, lost_log, reload, removal, rules, unserving};
+use self::ports::{ClientGate, Ports};
+use crate::background::{access, disk_usage, fence, lagging_leader, lost_log, reload, removal};
 use member::config::Config;
 use member::running::{Running, SILENT_FOR};
 use member::{Member, Phase};
@@ -152,7 +152,7 @@ async fn live(
     ));
     tokio::spawn(schedules::run(Arc::downgrade(&service)));
     let (rules, client_tls) = (opened.store.rules(), ports.client_tls.clone());
-    tokio::spawn(rules::run(rules, ports.door.clone(), client_tls));
+    tokio::spawn(access::run(rules, ports.gate.clone(), client_tls));
     let snapshots = Snapshots::start(
         consensus.clone(),
         opened.store.clone(),
@@ -185,7 +185,7 @@ async fn live(
     });
     member.set_running(running.clone());
     if !begins {
-        ports.door.open(service, member.watch_fenced());
+        ports.gate.open(service, member.watch_fenced());
     }
     member.enter(if running.initialized() {
         Phase::Recovering
@@ -199,11 +199,11 @@ async fn live(
             .await
             .unwrap_or_else(|error| end("initializing", error));
     }
-    let opens_later = begins.then(|| ports.door.clone());
+    let opens_later = begins.then(|| ports.gate.clone());
     let catch_up = tokio::spawn(catch_up(member.clone(), running.clone(), opens_later));
     let keep_out = tokio::spawn(fence::run(member.clone(), running.clone()));
-    let unserving = tokio::spawn(unserving::run(running.clone()));
-    let high_water = tokio::spawn(high_water::run(
+    let lagging_leader = tokio::spawn(lagging_leader::run(running.clone()));
+    let disk_usage = tokio::spawn(disk_usage::run(
         member.clone(),
         log.clone(),
         running.state.clone(),
@@ -230,14 +230,14 @@ async fn live(
     }
     catch_up.abort();
     keep_out.abort();
-    unserving.abort();
+    lagging_leader.abort();
     if member.phase() != Phase::Removed {
         member.enter(Phase::Stopping);
         leave(member, &running, ports, stop).await;
     }
-    ports.door.close_at(Instant::now());
+    ports.gate.close_at(Instant::now());
     ports.close_to_clients().await;
-    high_water.abort();
+    disk_usage.abort();
     member.shipping.stop();
     among_peers.cancel();
     // The operator and the kubelet still send requests to a removed member.
@@ -279,7 +279,7 @@ fn end(doing: &str, reason: impl std::fmt::Display) -> ! {
 async fn catch_up(
     member: Arc<Member>,
     running: Arc<Running>,
-    opens_later: Option<Arc<ClientDoor>>,
+    opens_later: Option<Arc<ClientGate>>,
 ) {
     let mut watch = running.consensus.watch_standing();
     let mut metrics = watch.current();
@@ -295,10 +295,10 @@ async fn catch_up(
     }
     member.enter(Phase::Recovering);
     if running.consensus.recovered().await {
-        if let Some(door) = opens_later {
+        if let Some(gate) = opens_later {
             running.begin_at_known_level().await;
             running.begin_with_rules(&member).await;
-            door.open(running.service.clone(), member.watch_fenced());
+            gate.open(running.service.clone(), member.watch_fenced());
         }
         member.set_ready(true);
         member.enter(Phase::Serving);
@@ -309,7 +309,7 @@ async fn catch_up(
 async fn leave(member: &Member, running: &Running, ports: &Ports, stop: &Stop) {
     let delay = Duration::from_millis(member.config.shutdown_delay_ms);
     let closes_at = Instant::now() + delay;
-    ports.door.close_at(closes_at);
+    ports.gate.close_at(closes_at);
     running.consensus.stand_for_election(false);
     running.service.leave();
     let mut role = running.consensus.watch_role();

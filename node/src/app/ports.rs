@@ -40,7 +40,7 @@ const NOT_READY_RETRY_MS: u64 = 500;
 
 /// Passes requests from the client port to the service. Refuses them until the disk is accepted, and while the
 /// member is fenced.
-pub struct ClientDoor<D = Service> {
+pub struct ClientGate<D = Service> {
     service: OnceLock<(Arc<D>, watch::Receiver<bool>)>,
     /// When the member stops serving. Set once it is asked to stop.
     closes_at: watch::Sender<Option<Instant>>,
@@ -49,9 +49,9 @@ pub struct ClientDoor<D = Service> {
     readiness: watch::Receiver<Readiness>,
 }
 
-impl<D> Default for ClientDoor<D> {
-    fn default() -> ClientDoor<D> {
-        ClientDoor {
+impl<D> Default for ClientGate<D> {
+    fn default() -> ClientGate<D> {
+        ClientGate {
             service: OnceLock::new(),
             closes_at: watch::channel(None).0,
             store_id: String::new(),
@@ -60,7 +60,7 @@ impl<D> Default for ClientDoor<D> {
     }
 }
 
-impl<D: Door> ClientDoor<D> {
+impl<D: Door> ClientGate<D> {
     pub fn open(&self, service: Arc<D>, fenced: watch::Receiver<bool>) {
         let _ = self.service.set((service, fenced));
     }
@@ -114,7 +114,7 @@ impl<D: Door> ClientDoor<D> {
     }
 }
 
-impl<D: Door> Door for ClientDoor<D> {
+impl<D: Door> Door for ClientGate<D> {
     fn call(&self, request: Request, deadline: Instant) -> BoxFuture<'_, Result<Response, Error>> {
         let refuse = |reason: &str| Box::pin(ready(Err(not_ready(reason))));
         let Some((service, fenced)) = self.service.get() else {
@@ -167,7 +167,7 @@ fn not_ready(reason: &str) -> Error {
 
 /// The tasks that serve the ports.
 pub struct Ports {
-    pub door: Arc<ClientDoor>,
+    pub gate: Arc<ClientGate>,
     pub client_tls: Option<Arc<ClientTls>>,
     closing_to_clients: CancellationToken,
     clients: Option<JoinHandle<()>>,
@@ -208,16 +208,16 @@ impl Ports {
         });
         let admin_router = tonic::service::Routes::new(admin).into_axum_router();
         let admin_router = admin_requests::counted(admin_router, metrics.clone());
-        let door = Arc::new(ClientDoor {
+        let gate = Arc::new(ClientGate {
             store_id: config.member.cluster_id.clone(),
             readiness: member.watch_readiness(),
-            ..ClientDoor::default()
+            ..ClientGate::default()
         });
         let client = Settings {
             security: match client_tls.clone() {
                 Some(tls) => {
-                    let door = door.clone();
-                    let has_rules = move || door.rules().is_some_and(|it| it.borrow().is_some());
+                    let gate = gate.clone();
+                    let has_rules = move || gate.rules().is_some_and(|it| it.borrow().is_some());
                     Security::Tls(Arc::new(move || tls.current(has_rules())))
                 }
                 None => Security::Plain,
@@ -246,7 +246,7 @@ impl Ports {
             security: admin_tls,
             ..plain(ADMIN_CONNECTIONS_MAX)
         };
-        let calls = Calls::new(door.clone(), metrics.clone()).with_callers(callers.clone());
+        let calls = Calls::new(gate.clone(), metrics.clone()).with_callers(callers.clone());
         let sites = match config.client_tls {
             true => Sites::Https,
             false => Sites::Http {
@@ -281,7 +281,7 @@ impl Ports {
             )),
         ];
         let ports = Ports {
-            door,
+            gate,
             client_tls,
             closing_to_clients,
             clients: Some(clients),
@@ -398,33 +398,33 @@ mod tests {
 
     #[tokio::test]
     async fn a_stop_turns_away_who_waits_and_serves_who_runs_and_who_comes() {
-        let door = ClientDoor::<Slow>::default();
+        let gate = ClientGate::<Slow>::default();
         let late = Instant::now() + SOON;
-        assert!(is_turned_away(&door.call(get(), late).await), "no disk yet");
+        assert!(is_turned_away(&gate.call(get(), late).await), "no disk yet");
         let service = Arc::new(Slow(Semaphore::new(0)));
-        door.open(service.clone(), watch::channel(false).1);
+        gate.open(service.clone(), watch::channel(false).1);
         let claim: Claim = claim_of(&["q"], "c", 1);
         let wait_ms = 60_000;
-        let mut parked = door.call(Request::Claim { claim, wait_ms }, late);
-        let mut running = door.call(get(), late);
+        let mut parked = gate.call(Request::Claim { claim, wait_ms }, late);
+        let mut running = gate.call(get(), late);
         assert!(futures::poll!(&mut parked).is_pending());
         assert!(futures::poll!(&mut running).is_pending());
-        door.close_at(late);
+        gate.close_at(late);
         assert!(is_turned_away(&parked.await));
         assert!(futures::poll!(&mut running).is_pending());
         service.0.add_permits(2);
         assert!(running.await.is_ok());
-        assert!(door.call(get(), late).await.is_ok());
+        assert!(gate.call(get(), late).await.is_ok());
     }
 
     #[tokio::test]
     async fn a_member_whose_disk_is_refused_tells_clients_so() {
         let said = Readiness::NotReady("the member is damaged".into());
-        let door = ClientDoor::<Slow> {
+        let gate = ClientGate::<Slow> {
             readiness: watch::channel(said).1,
-            ..ClientDoor::default()
+            ..ClientGate::default()
         };
-        match door.call(get(), Instant::now() + SOON).await {
+        match gate.call(get(), Instant::now() + SOON).await {
             Err(Error::Unavailable { reason, .. }) => assert_eq!(reason, "the member is damaged"),
             other => panic!("{other:?}"),
         }
@@ -442,20 +442,20 @@ mod tests {
                 Box::pin(async move { Err(not_ready(&wait_ms.to_string())) })
             }
         }
-        let door = ClientDoor::default();
-        door.open(Arc::new(Waits), watch::channel(false).1);
+        let gate = ClientGate::default();
+        gate.open(Arc::new(Waits), watch::channel(false).1);
         let waits = async || {
             let (claim, wait_ms) = (claim_of(&["q"], "c", 1), 60_000);
-            let answer = door.call(Request::Claim { claim, wait_ms }, Instant::now());
+            let answer = gate.call(Request::Claim { claim, wait_ms }, Instant::now());
             match answer.await {
                 Err(Error::Unavailable { reason, .. }) => reason.parse::<u64>(),
                 other => panic!("{other:?}"),
             }
         };
         assert_eq!(waits().await, Ok(60_000));
-        door.close_at(Instant::now() + SOON);
+        gate.close_at(Instant::now() + SOON);
         assert!(waits().await.is_ok_and(|ms| (1..=20_000).contains(&ms)));
-        door.close_at(Instant::now());
+        gate.close_at(Instant::now());
         assert_eq!(waits().await, Ok(0));
     }
 
@@ -467,32 +467,32 @@ mod tests {
                 Box::pin(async { Ok(Response::Claimed(Vec::new())) })
             }
         }
-        let door = ClientDoor::default();
-        door.open(Arc::new(Empty), watch::channel(false).1);
+        let gate = ClientGate::default();
+        gate.open(Arc::new(Empty), watch::channel(false).1);
         let claim = |wait_ms| {
             let claim = claim_of(&["q"], "c", 1);
-            door.call(Request::Claim { claim, wait_ms }, Instant::now())
+            gate.call(Request::Claim { claim, wait_ms }, Instant::now())
         };
         assert!(claim(60_000).await.is_ok());
-        door.close_at(Instant::now());
+        gate.close_at(Instant::now());
         assert!(is_turned_away(&claim(60_000).await));
         assert!(claim(0).await.is_ok());
     }
 
     #[tokio::test]
     async fn a_fence_turns_away_who_comes_and_who_waits_until_it_is_taken_back() {
-        let door = ClientDoor::<Slow>::default();
+        let gate = ClientGate::<Slow>::default();
         let late = Instant::now() + SOON;
         let (fence, fenced) = watch::channel(false);
-        door.open(Arc::new(Slow(Semaphore::new(9))), fenced);
+        gate.open(Arc::new(Slow(Semaphore::new(9))), fenced);
         let claim: Claim = claim_of(&["q"], "c", 1);
         let wait_ms = 60_000;
-        let mut parked = door.call(Request::Claim { claim, wait_ms }, late);
+        let mut parked = gate.call(Request::Claim { claim, wait_ms }, late);
         assert!(futures::poll!(&mut parked).is_pending());
         fence.send_replace(true);
         assert!(is_turned_away(&parked.await));
-        assert!(is_turned_away(&door.call(get(), late).await));
+        assert!(is_turned_away(&gate.call(get(), late).await));
         fence.send_replace(false);
-        assert!(door.call(get(), late).await.is_ok());
+        assert!(gate.call(get(), late).await.is_ok());
     }
 }

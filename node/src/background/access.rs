@@ -3,17 +3,17 @@
 
 use std::sync::Arc;
 
-use crate::app::ports::ClientDoor;
+use crate::app::ports::ClientGate;
 use server::client_tls::ClientTls;
 use service::Rules;
 
 /// Runs until the store is closed.
-pub async fn run(mut rules: Rules, door: Arc<ClientDoor>, client_tls: Option<Arc<ClientTls>>) {
+pub async fn run(mut rules: Rules, gate: Arc<ClientGate>, client_tls: Option<Arc<ClientTls>>) {
     let mut had_rules = rules.borrow_and_update().is_some();
     while rules.changed().await.is_ok() {
         let has_rules = rules.borrow_and_update().is_some();
         match (had_rules, has_rules) {
-            (false, true) => door.end_waits(),
+            (false, true) => gate.end_waits(),
             (true, false) => client_tls.iter().for_each(|tls| tls.end_open()),
             _ => {}
         }

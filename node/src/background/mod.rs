@@ -2,9 +2,9 @@
 //! and keep it from leading while it is fenced or has not applied its log.
 
 pub mod fence;
-pub mod high_water;
+pub mod disk_usage;
 pub mod lost_log;
 pub mod reload;
 pub mod removal;
-pub mod rules;
-pub mod unserving;
+pub mod access;
+pub mod lagging_leader;

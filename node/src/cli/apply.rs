@@ -15,12 +15,12 @@ use prost::{Message, Name};
 use self::file::{Document, Entries};
 use self::schedule::Schedule;
 use super::queue::Wanted;
-use super::store::{Common, Session};
+use super::connection::{ClientOptions, Session};
 
 #[derive(Debug, Clone, Args)]
 pub struct ApplyArgs {
     #[command(flatten)]
-    pub common: Common,
+    pub common: ClientOptions,
     /// File in YAML, or `-` for the standard input. May be given more than once.
     #[arg(long = "file", short, value_name = "FILE", required = true)]
     pub files: Vec<PathBuf>,
@@ -54,14 +54,14 @@ async fn apply(store: &Session, args: &ApplyArgs, all: &All) -> anyhow::Result<(
         true => &[true],
         false => &[true, false],
     };
-    for is_dry in passes {
-        let teller = (*is_dry == args.dry_run).then_some(store);
+    for dry_run in passes {
+        let teller = (*dry_run == args.dry_run).then_some(store);
         for (name, wanted) in all.queues.iter().flatten() {
-            let applied = wanted.apply(store, name, *is_dry).await;
+            let applied = wanted.apply(store, name, *dry_run).await;
             tell(&format!("queue {name}"), applied, teller)?;
         }
         for (name, schedule) in all.schedules.iter().flatten() {
-            let applied = schedule.apply(store, name, *is_dry).await;
+            let applied = schedule.apply(store, name, *dry_run).await;
             tell(&format!("schedule {name}"), applied, teller)?;
         }
     }
@@ -83,7 +83,7 @@ fn tell<M: Message + Name>(
 ) -> anyhow::Result<()> {
     let (after, changes) = applied.with_context(|| name.to_owned())?;
     if let Some(store) = teller {
-        store.tell_changes(name, &after, &changes);
+        store.print_changes(name, &after, &changes);
     }
     Ok(())
 }

@@ -11,10 +11,10 @@ use serde_json::json;
 use taskstore_api::{admin, v1};
 
 use self::args::{Action, Create, Prune};
-pub use self::args::{At, BackupArgs};
+pub use self::args::{BucketArgs, BackupArgs};
 pub use self::show::restored;
 use super::drill::in_scratch;
-use super::print::tell;
+use super::output::tell;
 use backup::bucket::Bucket;
 use backup::check::check;
 use backup::delete::{delete, prune};
@@ -95,7 +95,7 @@ pub async fn run(args: BackupArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-async fn open(at: &At) -> anyhow::Result<Bucket> {
+async fn open(at: &BucketArgs) -> anyhow::Result<Bucket> {
     Ok(at.destination()?.connect(&at.credentials()).await?)
 }
 
@@ -106,7 +106,7 @@ fn print_deleted(is_json: bool, names: &[BackupName]) {
     });
 }
 
-async fn create(at: &At, create: &Create, is_json: bool) -> anyhow::Result<()> {
+async fn create(at: &BucketArgs, create: &Create, is_json: bool) -> anyhow::Result<()> {
     let request = create.request(at.destination()?)?;
     let mut client = admin::connect(&create.admin, &create.server_name, create.tls()?).await?;
     let mut stream = client.backup(request).await.map_err(refused)?.into_inner();
@@ -147,7 +147,7 @@ fn keep(asked: Prune) -> anyhow::Result<Keep> {
 }
 
 /// Returns the only archive in the bucket that has something of this name, and the parsed name.
-async fn meant(at: &At, name: &str) -> anyhow::Result<(Archive, BackupName)> {
+async fn meant(at: &BucketArgs, name: &str) -> anyhow::Result<(Archive, BackupName)> {
     let bucket = open(at).await?;
     let name = BackupName::parse(name)?;
     let mut found = Vec::new();
@@ -160,12 +160,12 @@ async fn meant(at: &At, name: &str) -> anyhow::Result<(Archive, BackupName)> {
 }
 
 /// Returns the only archive that the arguments can mean.
-pub async fn only(at: &At) -> anyhow::Result<Archive> {
+pub async fn only(at: &BucketArgs) -> anyhow::Result<Archive> {
     one(among(&open(at).await?, at).await?, "backups")
 }
 
 /// Returns all archives that the arguments can mean.
-async fn among(bucket: &Bucket, at: &At) -> anyhow::Result<Vec<Archive>> {
+async fn among(bucket: &Bucket, at: &BucketArgs) -> anyhow::Result<Vec<Archive>> {
     let mut found = archives(bucket).await?;
     if let Some(id) = &at.cluster_id {
         found.retain(|archive| archive.lineage.cluster_id == *id);

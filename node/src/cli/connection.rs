@@ -14,7 +14,7 @@ use taskstore_api::{
 };
 use tonic::Code;
 
-use super::print::tell;
+use super::output::tell;
 use server::json::Shown;
 use server::protocol;
 
@@ -31,14 +31,14 @@ pub const PAGE_SIZE: u32 = v1::bounds::LIST_PAGE_SIZE_MAX as u32;
 
 /// The arguments of a command that does one of several things in a store.
 #[derive(Debug, Clone, Args)]
-pub struct InStore<A: Subcommand> {
+pub struct ClientArgs<A: Subcommand> {
     #[command(flatten)]
-    pub common: Common,
+    pub common: ClientOptions,
     #[command(subcommand)]
     pub action: A,
 }
 
-impl<A: Subcommand> InStore<A> {
+impl<A: Subcommand> ClientArgs<A> {
     /// Runs the action. The exit code is 1 if the store refuses it.
     pub async fn run(
         self,
@@ -51,7 +51,7 @@ impl<A: Subcommand> InStore<A> {
 
 /// Options that the commands for tasks, queues and records share.
 #[derive(Debug, Clone, Args)]
-pub struct Common {
+pub struct ClientOptions {
     /// Namespace of the queues, tasks and records.
     #[arg(
         long,
@@ -65,13 +65,13 @@ pub struct Common {
     /// Prints the answer in the JSON format of the HTTP API.
     #[arg(long, global = true, display_order = LAST)]
     pub json: bool,
-    #[command(flatten, next_help_heading = "Where the store is")]
-    pub store: Store,
+    #[command(flatten, next_help_heading = "Connection options")]
+    pub connection: Connection,
 }
 
 /// How to reach a store.
 #[derive(Debug, Clone, Args)]
-pub struct Store {
+pub struct Connection {
     /// Client port of a member. May be given more than once, or separated by commas.
     #[arg(
         long = "endpoint",
@@ -110,7 +110,7 @@ pub struct Store {
     pub token_file: Option<PathBuf>,
 }
 
-impl Store {
+impl Connection {
     /// Returns a client of the store. If no member can be reached, the error says what to do.
     pub async fn client(&self) -> anyhow::Result<TaskStoreClient> {
         let endpoints = self.endpoints()?;
@@ -166,11 +166,11 @@ pub struct Session {
     pub is_json: bool,
 }
 
-impl Common {
+impl ClientOptions {
     /// Connects to the store. If no member can be reached, the error says what to do.
     pub async fn session(&self) -> anyhow::Result<Session> {
         Ok(Session {
-            client: self.store.client().await?,
+            client: self.connection.client().await?,
             namespace: self.namespace.clone(),
             is_json: self.json,
         })
@@ -188,7 +188,7 @@ impl Common {
         let says_more = !self.json && error.chain().len() > 1;
         match error.downcast_ref::<CallError>() {
             Some(refusal) if !says_more => {
-                print_refusal(refusal, self.json);
+                print_error(refusal, self.json);
                 Ok(ExitCode::FAILURE)
             }
             _ => Err(error),
@@ -199,7 +199,7 @@ impl Common {
 impl Session {
     /// Prints an answer: as the HTTP API's JSON for programs, or as `text` does for people.
     pub fn tell<M: Message + Name>(&self, answer: &M, text: impl FnOnce(&M)) {
-        self.tell_in(v1::View::Full, answer, text);
+        self.print_view(v1::View::Full, answer, text);
     }
 
     /// Prints an answer as `tell` does. The JSON of the basic view has no payloads and results.
@@ -211,7 +211,7 @@ impl Session {
 
     /// Prints each change to something with a name, which now is as in `after`.
     pub fn tell_changes<M: Message + Name>(&self, name: &str, after: &M, changes: &[String]) {
-        self.tell(after, |_| match changes {
+        self.print(after, |_| match changes {
             [] => println!("{name}: unchanged"),
             _ => changes
                 .iter()
@@ -225,7 +225,7 @@ impl Session {
         request: Q,
         text: impl FnOnce(&Q::Answer),
     ) -> Result<(), CallError> {
-        self.tell(&self.client.call(request).await?, text);
+        self.print(&self.client.call(request).await?, text);
         Ok(())
     }
 
@@ -239,7 +239,7 @@ impl Session {
     ) -> Result<(), CallError> {
         let mut all = Vec::new();
         let read = |page| match self.is_json {
-            true => self.tell(&page, |_| {}),
+            true => self.print(&page, |_| {}),
             false => all.extend(items(page)),
         };
         self.client.pages(request, read).await?;
@@ -274,7 +274,7 @@ impl Session {
 }
 
 /// Prints what the store has refused, beside the output.
-pub fn print_refusal(error: &CallError, is_json: bool) {
+pub fn print_error(error: &CallError, is_json: bool) {
     if is_json {
         let mut problem = json!({ "reason": error.reason(), "detail": error.message });
         for (name, value) in &error.facts {

@@ -8,7 +8,7 @@ use prost::{Message, Name};
 use serde_json::{Map, Value};
 use taskstore_api::v1;
 
-use super::duration::{exact, ms, parse};
+use self::duration::{exact, ms, parse};
 use server::json::{self, Shown};
 use server::protocol::{self, Field, Kind};
 

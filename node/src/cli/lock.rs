@@ -41,7 +41,7 @@ pub async fn run(args: LockArgs) -> anyhow::Result<ExitCode> {
     }
     // A signal also ends the wait for the lock.
     let mut signals = Signals::listen()?;
-    let client = args.store.client().await?;
+    let client = args.connection.client().await?;
     let records = Records::new(client.clone(), args.namespace.as_str());
     let lock = tokio::select! {
         lock = acquire(&records, &args) => lock?,
@@ -86,7 +86,7 @@ async fn acquire(records: &Records, args: &LockArgs) -> Result<Option<Lock>, Cal
         let locked = records.try_lock(&args.name, &holder, args.lease, wait);
         match locked.await {
             Ok(None) if args.wait.is_none() => {}
-            Err(error) if is_passing(&error) && !wait.is_zero() => {
+            Err(error) if is_transient(&error) && !wait.is_zero() => {
                 eprintln!("taskstore: {error}; trying again");
             }
             locked => return locked,
@@ -95,7 +95,7 @@ async fn acquire(records: &Records, args: &LockArgs) -> Result<Option<Lock>, Cal
 }
 
 /// Whether the same request can succeed later. The client has tried for a while already.
-pub fn is_passing(error: &CallError) -> bool {
+pub fn is_transient(error: &CallError) -> bool {
     matches!(error.code, Code::Unavailable | Code::DeadlineExceeded)
 }
 

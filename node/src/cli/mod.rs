@@ -2,12 +2,12 @@
 
 /// Stands in for the standard macro in all commands, which would end with a crash report when nobody reads.
 macro_rules! println {
-    ($($words:tt)*) => { $crate::cli::print::line(format_args!($($words)*)) };
+    ($($words:tt)*) => { $crate::cli::output::line(format_args!($($words)*)) };
 }
 
 /// Stands in for the standard macro. Prints what is for people and no part of the output.
 macro_rules! eprintln {
-    ($($words:tt)*) => { $crate::cli::print::note(format_args!($($words)*)) };
+    ($($words:tt)*) => { $crate::cli::output::note(format_args!($($words)*)) };
 }
 
 pub mod apply;
@@ -38,7 +38,7 @@ use std::process::ExitCode;
 
 use clap::{Args, Parser, Subcommand};
 
-use self::store::InStore;
+use self::connection::ClientArgs;
 use ::member::config::Ports;
 use limits::LOG_BUDGET_BYTES;
 use raft::config::Timings;
@@ -85,10 +85,10 @@ pub enum Command {
     Dev(DevArgs),
     /// Creates, claims, settles and shows tasks.
     #[command(after_help = EXIT_CODES)]
-    Task(InStore<task::Action>),
+    Task(ClientArgs<task::Action>),
     /// Sets rules of queues, pauses them and shows them.
     #[command(after_help = EXIT_CODES)]
-    Queue(InStore<queue::Action>),
+    Queue(ClientArgs<queue::Action>),
     /// Shows which worker has which task.
     #[command(after_help = EXIT_CODES)]
     Workers(workers::WorkersArgs),
@@ -97,10 +97,10 @@ pub enum Command {
     Apply(apply::ApplyArgs),
     /// Gets, puts, lists, deletes and watches records.
     #[command(after_help = EXIT_CODES_OF_RECORDS)]
-    Record(InStore<record::Action>),
+    Record(ClientArgs<record::Action>),
     /// Sets, shows and deletes schedules, by which the store creates tasks itself.
     #[command(after_help = EXIT_CODES)]
-    Schedule(InStore<schedule::Action>),
+    Schedule(ClientArgs<schedule::Action>),
     /// Runs a command while it holds a lock in the store.
     Lock(lock::LockArgs),
     /// Lists, inspects, verifies, exports and deletes backups in object storage, and orders new ones.
@@ -119,19 +119,19 @@ pub enum Command {
 /// Runs the command that the arguments name. Prints errors to stderr.
 pub fn main() -> ExitCode {
     let command = Cli::parse().command;
-    print::while_read(|| run(command))
+    output::while_read(|| run(command))
 }
 
 fn run(command: Command) -> ExitCode {
     let done = match command {
         Command::Member(args) => member::run(args),
         Command::Dev(args) => dev::run(args),
-        Command::Task(args) => member::block_on(args.run(task::act)),
-        Command::Queue(args) => member::block_on(args.run(queue::act)),
+        Command::Task(args) => member::block_on(args.run(task::execute)),
+        Command::Queue(args) => member::block_on(args.run(queue::execute)),
         Command::Workers(args) => member::block_on(workers::run(args)),
         Command::Apply(args) => member::block_on(apply::run(args)),
         Command::Record(args) => member::block_on(record::run(args)),
-        Command::Schedule(args) => member::block_on(args.run(schedule::act)),
+        Command::Schedule(args) => member::block_on(args.run(schedule::execute)),
         Command::Lock(args) => member::block_on(lock::run(args)),
         Command::Backup(args) => member::block_on(backup::run(args)),
         Command::Drill(args) => member::block_on(drill::run(args)),
@@ -192,7 +192,7 @@ pub struct MemberArgs {
     /// names the bucket and what to restore. The member becomes the only voter. It neither votes nor serves,
     /// and the volume is reported as by --inspect. May be repeated, also after an interruption.
     #[arg(long, value_name = "JSON", conflicts_with_all = ["inspect", "rewrite_from", "rewrite_any"])]
-    pub restore: Option<restore::Order>,
+    pub restore: Option<restore::RestoreSpec>,
     /// The restored store lets nobody in until it is told who may do what.
     #[arg(long, requires = "restore")]
     pub restore_closed: bool,

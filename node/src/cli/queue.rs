@@ -8,8 +8,8 @@ use taskstore_api::v1;
 pub use self::args::Action;
 use self::wanted::set_values;
 pub use self::wanted::{Wanted, check, queue_settings};
-use super::shown::{fields, print_lines};
-use super::store::Session;
+use super::output::table::{fields, print_lines};
+use super::connection::Session;
 
 const COLUMNS: [&str; 5] = [
     "queue",
@@ -20,7 +20,7 @@ const COLUMNS: [&str; 5] = [
 ];
 
 /// Runs one action and prints its answer.
-pub async fn act(store: &Session, action: Action) -> anyhow::Result<()> {
+pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
     match action {
         Action::List { prefix, columns } => {
             let what = format!("queues in {}/{prefix}", store.namespace);
@@ -29,11 +29,11 @@ pub async fn act(store: &Session, action: Action) -> anyhow::Result<()> {
             let request = store.queues(&prefix);
             store.list(request, queues, &what, print).await?;
         }
-        Action::Show(it) => store.ask(it.message(&store.namespace)?, print).await?,
+        Action::Show(it) => store.call(it.message(&store.namespace)?, print).await?,
         Action::Set(set) => {
             let wanted = Wanted(set.rules.given);
             let (after, changes) = wanted.apply(store, &set.queue, false).await?;
-            store.tell_changes(&format!("queue {}", set.queue), &after, &changes);
+            store.print_changes(&format!("queue {}", set.queue), &after, &changes);
         }
         Action::Pause(on) => set_paused(store, &on.queues, true).await?,
         Action::Resume(on) => set_paused(store, &on.queues, false).await?,
@@ -44,7 +44,7 @@ pub async fn act(store: &Session, action: Action) -> anyhow::Result<()> {
                     queue,
                     with_tasks,
                 };
-                store.ask(request, print_deleted).await?;
+                store.call(request, print_deleted).await?;
             }
         }
     }
@@ -64,7 +64,7 @@ fn print(queue: &v1::Queue) {
 async fn set_paused(store: &Session, queues: &[String], is_paused: bool) -> anyhow::Result<()> {
     for queue in queues {
         let queue = store.set_paused(queue, is_paused).await?;
-        store.tell(&queue, |queue| match queue.paused {
+        store.print(&queue, |queue| match queue.paused {
             true => println!("{} is paused", queue.queue),
             false => println!("{} is not paused", queue.queue),
         });

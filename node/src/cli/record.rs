@@ -11,10 +11,10 @@ use taskstore_api::{CallError, Write, v1};
 pub use self::args::Action;
 use self::args::Put;
 use self::show::{line, print_changes, print_written};
-use super::duration::ms;
-use super::lock::is_passing;
-use super::print;
-use super::store::{InStore, PAGE_SIZE, Session, print_refusal};
+use super::fields::duration::ms;
+use super::lock::is_transient;
+use super::output;
+use super::connection::{ClientArgs, PAGE_SIZE, Session, print_error};
 use super::task::Payload;
 
 /// How long one request waits for a change.
@@ -24,7 +24,7 @@ const NO: u8 = 1;
 const FAILED: u8 = 2;
 
 /// Runs one action and prints its answer.
-pub async fn run(args: InStore<Action>) -> anyhow::Result<ExitCode> {
+pub async fn run(args: ClientArgs<Action>) -> anyhow::Result<ExitCode> {
     let is_json = args.common.json;
     let done = async {
         let store = args.common.session().await?;
@@ -36,14 +36,14 @@ pub async fn run(args: InStore<Action>) -> anyhow::Result<ExitCode> {
         Err(error) => error,
     };
     match error.downcast_ref::<CallError>() {
-        Some(refusal) => print_refusal(refusal, is_json),
+        Some(refusal) => print_error(refusal, is_json),
         None => eprintln!("taskstore: {error:#}"),
     }
     Ok(FAILED.into())
 }
 
 /// Returns whether there was such a record, or whether the conditions were met.
-async fn act(store: &Session, action: Action) -> anyhow::Result<bool> {
+async fn execute(store: &Session, action: Action) -> anyhow::Result<bool> {
     match action {
         Action::Get { key } => get(store, key).await,
         Action::Put(put) => self::put(store, put).await,
@@ -72,7 +72,7 @@ async fn get(store: &Session, key: String) -> anyhow::Result<bool> {
     };
     let found = store.client.get_records(request).await?.records.pop();
     match &found {
-        Some(record) => store.tell(record, |record| print::bytes(&record.value)),
+        Some(record) => store.print(record, |record| output::bytes(&record.value)),
         None => eprintln!("there is no record {}/{key}", store.namespace),
     }
     Ok(found.is_some())
@@ -98,7 +98,7 @@ async fn put(store: &Session, put: Put) -> anyhow::Result<bool> {
 /// `done` is the word for what happens to the record.
 async fn send(store: &Session, write: Write, key: &str, done: &str) -> anyhow::Result<bool> {
     let written = write.send().await?;
-    store.tell(&written, |written| print_written(key, done, written));
+    store.print(&written, |written| print_written(key, done, written));
     Ok(written.done)
 }
 
@@ -121,7 +121,7 @@ async fn list(store: &Session, prefix: &str, descending: bool) -> Result<Listed,
     let read = |page: v1::ListRecordsResponse| {
         first.get_or_insert(page.revision);
         count += page.records.len();
-        store.tell(&page, |page| {
+        store.print(&page, |page| {
             let records = page.records.iter();
             records.for_each(|record| println!("{}", line(record)));
         });
@@ -147,7 +147,7 @@ async fn watch(store: &Session, prefix: String, after: Option<u64>) -> anyhow::R
         match store.client.changes(request.clone()).await {
             Ok(answer) => {
                 if !answer.changes.is_empty() {
-                    store.tell(&answer, print_changes);
+                    store.print(&answer, print_changes);
                 }
                 request.after_revision = answer.revision;
                 request.after_key = answer.last_key;
@@ -157,7 +157,7 @@ async fn watch(store: &Session, prefix: String, after: Option<u64>) -> anyhow::R
                 request.after_revision = list(store, &request.prefix, false).await?.revision;
                 request.after_key.clear();
             }
-            Err(error) if is_passing(&error) => eprintln!("taskstore: {error}; trying again"),
+            Err(error) if is_transient(&error) => eprintln!("taskstore: {error}; trying again"),
             Err(error) => return Err(error.into()),
         }
     }

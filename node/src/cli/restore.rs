@@ -10,7 +10,7 @@ use clap::Args;
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use super::backup::{At, only, restored};
+use super::backup::{BucketArgs, only, restored};
 use super::dev;
 use crate::app::disk;
 use crate::app::restore::fill;
@@ -43,8 +43,8 @@ pub struct RestoreArgs {
     /// Prints JSON.
     #[arg(long)]
     pub json: bool,
-    #[command(flatten, next_help_heading = "Where the backups are")]
-    pub at: At,
+    #[command(flatten, next_help_heading = "Object storage options")]
+    pub at: BucketArgs,
 }
 
 /// Fills the data directory of a `taskstore dev` store.
@@ -95,7 +95,7 @@ fn upto(index: Option<u64>, time_ms: Option<i64>) -> Result<Upto, Error> {
 /// The value of `taskstore member --restore`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Order {
+pub struct RestoreSpec {
     url: String,
     endpoint: Option<String>,
     region: Option<String>,
@@ -116,15 +116,15 @@ pub struct Order {
     upto_time_ms: Option<i64>,
 }
 
-impl FromStr for Order {
+impl FromStr for RestoreSpec {
     type Err = serde_json::Error;
 
-    fn from_str(json: &str) -> Result<Order, serde_json::Error> {
+    fn from_str(json: &str) -> Result<RestoreSpec, serde_json::Error> {
         serde_json::from_str(json)
     }
 }
 
-impl Order {
+impl RestoreSpec {
     pub fn checked(self, credentials_dir: Option<&Path>) -> Result<RestoreOrder, Error> {
         Ok(RestoreOrder {
             credentials: Credentials::referred(credentials_dir, &self.credentials)?,
@@ -161,7 +161,7 @@ mod tests {
         let order = r#"{"url": "s3://b/p", "pathStyle": true, "credentials": "restore",
                         "encryptionKeys": "keys", "clusterId": "c",
                         "incarnation": 3, "uptoTimeMs": 5}"#;
-        let order: Order = order.parse().unwrap();
+        let order: RestoreSpec = order.parse().unwrap();
         let order = order.checked(Some(Path::new("/credentials"))).unwrap();
         let folder = PathBuf::from("/credentials/restore");
         assert_eq!(order.credentials, Credentials::Folder(folder));
@@ -194,7 +194,7 @@ mod tests {
             ),
         ];
         for (json, words) in rows {
-            let refused = match json.parse::<Order>() {
+            let refused = match json.parse::<RestoreSpec>() {
                 Err(error) => error.to_string(),
                 Ok(order) => order.checked(None).unwrap_err().to_string(),
             };

@@ -7,24 +7,24 @@ use taskstore_api::v1;
 
 pub use self::args::Action;
 use self::show::line;
-use super::shown::{fields, is_set, print_lines};
-use super::store::{PAGE_SIZE, Session};
+use super::output::table::{fields, is_set, print_lines};
+use super::connection::{PAGE_SIZE, Session};
 use super::task::print_created;
 use server::convert::mint;
 
 /// Runs one action and prints its answer.
-pub async fn act(store: &Session, action: Action) -> anyhow::Result<()> {
+pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
     let namespace = store.namespace.clone();
     let print = |schedule: &v1::Schedule| println!("{}", line(schedule));
     match action {
-        Action::Set(options) => store.ask(options.request(namespace)?, print).await?,
+        Action::Set(options) => store.call(options.request(namespace)?, print).await?,
         Action::Get(it) => {
             let print = |schedule: &v1::Schedule| {
                 print(schedule);
                 let task = fields(&schedule.task.clone().unwrap_or_default());
                 print_lines(&task.into_iter().filter(is_set).collect::<Vec<_>>());
             };
-            store.ask(it.message(&namespace)?, print).await?;
+            store.call(it.message(&namespace)?, print).await?;
         }
         Action::List => {
             let what = format!("schedules in {namespace}");
@@ -43,7 +43,7 @@ pub async fn act(store: &Session, action: Action) -> anyhow::Result<()> {
                 name,
                 id: mint(),
             };
-            store.ask(request, print_created).await?;
+            store.call(request, print_created).await?;
         }
         Action::Delete(it) => {
             let request = it.message(&namespace)?;
@@ -52,7 +52,7 @@ pub async fn act(store: &Session, action: Action) -> anyhow::Result<()> {
                 true => println!("{deleted} deleted"),
                 false => eprintln!("there was no schedule {deleted}"),
             };
-            store.ask(request, print).await?;
+            store.call(request, print).await?;
         }
     }
     Ok(())

@@ -10,14 +10,14 @@ use self::args::Targets;
 pub use self::args::{Action, Payload};
 pub use self::show::print_created;
 use self::show::{print_all, print_claimed, print_settled, print_task, state_name};
-use super::shown::{fields, print_lines};
-use super::store::Session;
+use super::output::table::{fields, print_lines};
+use super::connection::Session;
 
 /// The name of a worker that has given none.
 const WORKER: &str = "taskstore-cli";
 
 /// Runs one action and prints its answer.
-pub async fn act(store: &Session, action: Action) -> anyhow::Result<()> {
+pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
     let (client, namespace) = (&store.client, &store.namespace);
     match action {
         Action::Create(create) => {
@@ -30,23 +30,23 @@ pub async fn act(store: &Session, action: Action) -> anyhow::Result<()> {
                 queue: create.queue,
                 task: Some(task),
             };
-            store.tell(&client.create(request).await?, print_created);
+            store.print(&client.create(request).await?, print_created);
         }
         Action::Claim(claim) => {
             let mut request = claim.message(namespace)?;
             if request.worker.is_empty() {
                 request.worker = WORKER.to_owned();
             }
-            store.tell(&client.claim(request).await?, print_claimed);
+            store.print(&client.claim(request).await?, print_claimed);
         }
-        Action::Complete(it) => store.ask(it.message(namespace)?, print_settled).await?,
-        Action::Fail(it) => store.ask(it.message(namespace)?, print_settled).await?,
-        Action::Release(it) => store.ask(it.message(namespace)?, print_settled).await?,
+        Action::Complete(it) => store.call(it.message(namespace)?, print_settled).await?,
+        Action::Fail(it) => store.call(it.message(namespace)?, print_settled).await?,
+        Action::Release(it) => store.call(it.message(namespace)?, print_settled).await?,
         Action::Extend(it) => {
             let print = |extended: &v1::ExtendResponse| {
                 println!("leased for {} ms from now", extended.lease_ms);
             };
-            store.ask(it.message(namespace)?, print).await?;
+            store.call(it.message(namespace)?, print).await?;
         }
         Action::Run(on) => act_on(store, on, v1::Action::Run).await?,
         Action::Cancel(on) => act_on(store, on, v1::Action::Cancel).await?,
@@ -58,7 +58,7 @@ pub async fn act(store: &Session, action: Action) -> anyhow::Result<()> {
                 ..of.message(namespace)?
             };
             let task = client.get(request).await?;
-            store.tell_in(view, &task, |task| print_task(task, full));
+            store.print_view(view, &task, |task| print_task(task, full));
         }
         Action::List { of, columns, full } => {
             let view = view(full);
@@ -68,11 +68,11 @@ pub async fn act(store: &Session, action: Action) -> anyhow::Result<()> {
             };
             let of = format!("{namespace}/{}", request.queue);
             let page = client.list(request).await?;
-            store.tell_in(view, &page, |page| print_all(page, &columns, full, &of));
+            store.print_view(view, &page, |page| print_all(page, &columns, full, &of));
         }
         Action::Stats(it) => {
             let print = |stats: &v1::QueueStatsResponse| print_lines(&fields(stats));
-            store.ask(it.message(namespace)?, print).await?;
+            store.call(it.message(namespace)?, print).await?;
         }
     }
     Ok(())
@@ -97,7 +97,7 @@ async fn act_on(store: &Session, on: Targets, action: v1::Action) -> anyhow::Res
             let next = client.act(request.clone()).await?;
             (all.tasks, all.more) = (all.tasks + next.tasks, next.more);
         }
-        store.tell(&all, |all| println!("{} changed", all.tasks));
+        store.print(&all, |all| println!("{} changed", all.tasks));
         return Ok(());
     }
     for id in on.ids {
@@ -111,7 +111,7 @@ async fn act_on(store: &Session, on: Targets, action: v1::Action) -> anyhow::Res
             v1::Action::Delete => client.delete(v1::DeleteRequest { namespace, id }).await,
             _ => client.run(v1::RunRequest { namespace, id }).await,
         };
-        store.tell(&stands?, print);
+        store.print(&stands?, print);
     }
     Ok(())
 }

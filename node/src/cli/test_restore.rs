@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use clap::Args;
 use serde_json::json;
 
-use super::restore::Order;
+use super::restore::RestoreSpec;
 use backup::drill::{Drilled, drill};
 use backup::error::Error;
 use backup::layout::Archive;
@@ -16,7 +16,7 @@ use backup::progress::Noted;
 pub struct DrillArgs {
     /// The bucket and the backup to restore, as a JSON object.
     #[arg(long, value_name = "JSON")]
-    pub order: Order,
+    pub order: RestoreSpec,
     /// Folder that contains the folder of credentials that the order names.
     #[arg(long)]
     pub backup_credentials_dir: Option<PathBuf>,

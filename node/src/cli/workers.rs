@@ -5,13 +5,13 @@ use std::process::ExitCode;
 use clap::Args;
 use taskstore_api::v1;
 
-use super::columns::Columns;
-use super::store::{Common, PAGE_SIZE, Session};
+use super::output::columns::Columns;
+use super::connection::{ClientOptions, PAGE_SIZE, Session};
 
 #[derive(Debug, Clone, Args)]
 pub struct WorkersArgs {
     #[command(flatten)]
-    pub common: Common,
+    pub common: ClientOptions,
     /// Looks only at queues whose names begin with this.
     #[arg(default_value = "", hide_default_value = true)]
     pub prefix: String,
@@ -49,7 +49,7 @@ async fn show(store: &Session, args: &WorkersArgs) -> anyhow::Result<()> {
         tasks,
         ..Default::default()
     };
-    store.tell_in(v1::View::Basic, &found, |found| {
+    store.print_view(v1::View::Basic, &found, |found| {
         match found.tasks.is_empty() {
             true => eprintln!("no worker has a task"),
             false => args.columns.print(&found.tasks, &["worker", "queue", "id"]),

@@ -10,7 +10,7 @@ use taskstore_api::v1;
 
 use super::schedule::Schedule;
 use crate::cli::queue::{Wanted, queue_settings};
-use crate::cli::setting::{Setting, Values, settings};
+use crate::cli::fields::{Setting, Values, settings};
 use server::protocol::{self, Kind};
 
 /// Least likeness, from 0 to 1, of a wrong name and the name that was probably meant.

@@ -6,7 +6,7 @@ use taskstore_api::{CallError, v1};
 use tonic::Code;
 
 use super::All;
-use crate::cli::store::{PAGE_SIZE, Session};
+use crate::cli::connection::{PAGE_SIZE, Session};
 
 pub enum Other {
     Queue(String),

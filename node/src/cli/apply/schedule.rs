@@ -5,21 +5,21 @@ use serde_json::json;
 use taskstore_api::v1;
 
 use crate::cli::queue::check;
-use crate::cli::setting::{Values, changes, message, settings, values};
-use crate::cli::store::Session;
+use crate::cli::fields::{Values, changes, message, settings, values};
+use crate::cli::connection::Session;
 use server::protocol;
 
 #[derive(Debug)]
 pub struct Schedule(pub Values);
 
 impl Schedule {
-    /// Sets the schedule in the store, or with `is_dry` only checks whether the store would take it. Returns it as it
+    /// Sets the schedule in the store, or with `dry_run` only checks whether the store would take it. Returns it as it
     /// then is, and a description of each change.
     pub async fn apply(
         &self,
         store: &Session,
         name: &str,
-        is_dry: bool,
+        dry_run: bool,
     ) -> anyhow::Result<(v1::Schedule, Vec<String>)> {
         let get = v1::GetScheduleRequest {
             namespace: store.namespace.clone(),
@@ -45,7 +45,7 @@ impl Schedule {
         };
         match before {
             Some(before) if changes.is_empty() => Ok((before, changes)),
-            _ if is_dry => {
+            _ if dry_run => {
                 check(set)?;
                 Ok((after, changes))
             }

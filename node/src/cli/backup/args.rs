@@ -16,15 +16,15 @@ pub struct BackupArgs {
     /// Prints JSON.
     #[arg(long, global = true, display_order = 900)]
     pub json: bool,
-    #[command(flatten, next_help_heading = "Where the backups are")]
-    pub at: At,
+    #[command(flatten, next_help_heading = "Object storage options")]
+    pub at: BucketArgs,
     #[command(subcommand)]
     pub action: Action,
 }
 
 /// Where the backups are.
 #[derive(Debug, Clone, Args)]
-pub struct At {
+pub struct BucketArgs {
     /// s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///folder
     #[arg(long, global = true, env = "TASKSTORE_BACKUP_URL", default_value = "")]
     pub url: String,
@@ -146,7 +146,7 @@ pub struct Prune {
     pub in_use: Vec<String>,
 }
 
-impl At {
+impl BucketArgs {
     pub fn destination(&self) -> anyhow::Result<Destination> {
         if self.url.is_empty() {
             anyhow::bail!("name the bucket with --url, such as s3://bucket/prefix");

@@ -5,8 +5,8 @@ use std::path::Path;
 use serde_json::{Value, json};
 use taskstore_api::v1;
 
-use crate::cli::print::{tell, time};
-use crate::cli::shown::{line, print_table};
+use crate::cli::output::{tell, time};
+use crate::cli::output::table::{line, print_table};
 use backup::drill::Drilled;
 use backup::list::{Listed, State};
 use backup::log::replay::Reached;

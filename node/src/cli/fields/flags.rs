@@ -12,7 +12,7 @@ use prost::{Message, Name};
 use serde_json::Value;
 use taskstore_api::Method;
 
-use super::setting::{Setting, Values, message};
+use super::{Setting, Values, message};
 use server::json::read_parameters;
 use server::protocol::{self, Field, Kind};
 

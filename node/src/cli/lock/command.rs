@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use super::signals::Signals;
 use super::{BY_SIGNAL, LockArgs, descendants, guard};
-use crate::cli::duration;
+use crate::cli::fields::duration;
 
 /// How long a signal waits for a command that is still being started.
 const START: Duration = Duration::from_secs(1);

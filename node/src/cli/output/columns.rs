@@ -6,8 +6,8 @@ use clap::Args;
 use clap::builder::PossibleValuesParser;
 use prost::{Message, Name};
 
-use super::setting::plain_name;
-use super::shown::{Line, cell, fields, print_table};
+use crate::cli::fields::plain_name;
+use super::table::{Line, cell, fields, print_table};
 use server::protocol::{self, Kind};
 
 #[derive(Debug, Clone, Args)]

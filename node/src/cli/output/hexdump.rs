@@ -1,7 +1,7 @@
 //! Shows payloads and results to people: texts as they are, and other bytes as numbers, beside the letters
 //! among them.
 
-use super::print::safe;
+use super::safe;
 
 const ROW_BYTES: usize = 16;
 

@@ -4,8 +4,8 @@ use jiff::SignedDuration;
 use prost::{Message, Name};
 use serde_json::Value;
 
-use super::print::{safe, time};
-use super::setting::{Values, plain_name, values};
+use super::{safe, time};
+use crate::cli::fields::{Values, plain_name, values};
 use server::protocol::{self, Kind};
 
 /// Milliseconds above this are a time of the clock, and others are a length of time, up to 17 years.

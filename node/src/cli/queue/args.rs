@@ -3,8 +3,8 @@
 use clap::{ArgGroup, Args, Subcommand};
 use taskstore_api::v1;
 
-use crate::cli::columns::Columns;
-use crate::cli::fields::{Fields, Options, Request, names};
+use crate::cli::output::columns::Columns;
+use crate::cli::fields::flags::{Fields, Options, Request, names};
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum Action {

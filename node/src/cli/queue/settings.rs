@@ -4,8 +4,8 @@ use anyhow::anyhow;
 use prost::Name;
 use taskstore_api::v1;
 
-use crate::cli::setting::{Setting, Values, changes, message, settings, values};
-use crate::cli::store::Session;
+use crate::cli::fields::{Setting, Values, changes, message, settings, values};
+use crate::cli::connection::Session;
 use server::convert::Arrival;
 use server::operations::Call;
 use server::protocol;
@@ -33,13 +33,13 @@ pub fn set_values(queue: &v1::Queue) -> Values {
 pub struct Wanted(pub Values);
 
 impl Wanted {
-    /// Changes the queue in the store, or with `is_dry` only checks whether the store would take the changes. Returns
+    /// Changes the queue in the store, or with `dry_run` only checks whether the store would take the changes. Returns
     /// the queue as it then is, and a description of each change.
     pub async fn apply(
         &self,
         store: &Session,
         queue: &str,
-        is_dry: bool,
+        dry_run: bool,
     ) -> anyhow::Result<(v1::Queue, Vec<String>)> {
         let get = v1::GetQueueRequest {
             namespace: store.namespace.clone(),
@@ -61,7 +61,7 @@ impl Wanted {
             paused,
             ..before.clone()
         };
-        if is_dry {
+        if dry_run {
             check(set)?;
             return Ok((after, changes));
         }

@@ -6,8 +6,9 @@ use std::time::Duration;
 use clap::{ArgGroup, Args, Subcommand};
 use taskstore_api::{Records, Write};
 
-use crate::cli::store::Session;
-use crate::cli::{duration, lock};
+use crate::cli::connection::Session;
+use crate::cli::fields::duration;
+use crate::cli::lock;
 
 const PUT: &str = "taskstore record put [OPTIONS] <KEY> <VALUE>
        taskstore record put [OPTIONS] <KEY> --file <FILE>";
@@ -61,7 +62,7 @@ pub struct Put {
     #[arg(long, value_name = "FILE")]
     pub file: Option<PathBuf>,
     /// Time after which the record is deleted, such as 90s, 15m or 7d. Each put starts it anew.
-    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub ttl: Option<Duration>,
     /// Puts only if there is no record under this key.
     #[arg(long, conflicts_with = "if_revision")]

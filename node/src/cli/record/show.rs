@@ -2,7 +2,7 @@
 
 use taskstore_api::v1;
 
-use crate::cli::print::{safe, time};
+use crate::cli::output::{safe, time};
 
 /// The longest value that lists show.
 const SHORT_BYTES: usize = 200;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use clap::{ArgGroup, Args, Subcommand};
 use taskstore_api::v1;
 
-use crate::cli::duration::{self, ms};
-use crate::cli::fields::{Fields, Options, Request};
+use crate::cli::fields::duration::{self, ms};
+use crate::cli::fields::flags::{Fields, Options, Request};
 use crate::cli::task::Payload;
 
 #[derive(Debug, Clone, Subcommand)]
@@ -41,7 +41,7 @@ pub struct Set {
     #[arg(long, value_name = "ZONE", requires = "cron", default_value = "")]
     pub time_zone: String,
     /// Time between two tasks, such as 90s, 15m or 7d. The first comes after that time.
-    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub every: Option<Duration>,
     /// Keeps the schedule, but creates no tasks.
     #[arg(long)]

@@ -5,10 +5,10 @@ use std::borrow::Cow;
 use taskstore_api::v1;
 
 use super::waits;
-use crate::cli::bytes::print_bytes;
-use crate::cli::columns::Columns;
-use crate::cli::print::time;
-use crate::cli::shown::{fields, is_set, print_lines};
+use crate::cli::output::hexdump::print_bytes;
+use crate::cli::output::columns::Columns;
+use crate::cli::output::time;
+use crate::cli::output::table::{fields, is_set, print_lines};
 
 /// Fields of a task that the first lines already tell, or an error.
 const TOLD: [&str; 12] = [

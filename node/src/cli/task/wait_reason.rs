@@ -2,7 +2,7 @@
 
 use taskstore_api::v1::{self, Wait};
 
-use crate::cli::print::time;
+use crate::cli::output::time;
 
 /// Returns the cause, as words that go on after "because". A task that runs or is finished waits for nothing.
 pub fn because(task: &v1::Task) -> Option<String> {
