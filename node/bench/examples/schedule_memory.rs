@@ -1,5 +1,7 @@
-//! Measures what a full set of schedules costs: memory, and the time to set them and to tick them all at once. Run it
-//! by hand on a quiet machine: `cargo run --release -p taskstore-node --example schedule_weight`.
+//! Measures the memory of the maximum number of schedules, and the time to set them and to tick them all at once. Run
+//! it on an idle machine:
+//!
+//! `cargo run --release -p taskstore-bench --example schedule_memory`
 
 use std::time::Instant;
 
@@ -50,7 +52,7 @@ fn main() {
         wall_time_ms: MIDNIGHT_MS - 1,
     };
     bench.apply(vec![Command::SetLevel(3)]);
-    let name = |text: &str| Name::parse(text).expect("a good name");
+    let name = |text: &str| Name::parse(text).expect("a valid name");
     let (before, began) = (resident_bytes(), Instant::now());
     for number in 0..SCHEDULES_MAX {
         let schedule = v1::Schedule {

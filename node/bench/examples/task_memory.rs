@@ -1,7 +1,6 @@
-//! Measures how much memory a task's row takes, its index entries included, and how fast apply runs. Run it by
-//! hand on a quiet machine.
+//! Measures the memory of a task, including its index entries, and the speed of apply. Run it on an idle machine:
 //!
-//! `cargo run --release -p taskstore-node --example task_weight -- pending`, or `grouped`, `scheduled`, `completed`,
+//! `cargo run --release -p taskstore-bench --example task_memory -- pending`, or `grouped`, `scheduled`, `completed`,
 //! `speed`, `queues`. Each needs its own process, so that no measurement reuses memory that another one freed.
 
 use std::time::Duration;
@@ -21,7 +20,7 @@ use taskstore_api::v1;
 const START_MS: u64 = 1_790_000_000_000;
 const ROWS: u64 = 1_000_000;
 const BATCH: u64 = 100;
-/// Groups that take turns, as the customers of a service do.
+/// Fair-queuing groups, one per tenant.
 const GROUPS: u64 = 10_000;
 
 fn resident_bytes() -> u64 {
@@ -30,10 +29,10 @@ fn resident_bytes() -> u64 {
     pages.parse::<u64>().expect("a number") * 4096
 }
 
-/// Returns this thread's processor time, which other work on the machine disturbs less than wall-clock time.
-fn busy() -> Duration {
+/// Returns this thread's CPU time, which is less sensitive to other load than wall-clock time.
+fn cpu_time() -> Duration {
     let stat = std::fs::read_to_string("/proc/thread-self/schedstat").expect("Linux");
-    let nanos = stat.split(' ').next().expect("time on a processor");
+    let nanos = stat.split(' ').next().expect("CPU time");
     Duration::from_nanos(nanos.parse().expect("a number"))
 }
 
@@ -52,7 +51,7 @@ fn uuid(n: u64) -> String {
 }
 
 fn name(text: &str) -> Name {
-    Name::parse(text).expect("a good name")
+    Name::parse(text).expect("a valid name")
 }
 
 #[derive(Default)]
@@ -63,7 +62,7 @@ struct Bench {
     /// Entries between two copies of the tables. Each copy is kept until the next one.
     copy_every: Option<u64>,
     copy: Tables,
-    /// Batches go to this many queues in turn; 0 stands for one.
+    /// Batches go round-robin to this many queues; 0 means one.
     queues: u64,
 }
 
@@ -78,7 +77,7 @@ impl Bench {
             commands: vec![command],
         };
         let mut effects = Vec::new();
-        let before = busy();
+        let before = cpu_time();
         if self
             .copy_every
             .is_some_and(|every| self.index.is_multiple_of(every))
@@ -86,7 +85,7 @@ impl Bench {
             self.copy = self.state.tables().clone();
         }
         let outcomes = self.state.apply(at, entry, &mut effects);
-        *spent += busy() - before;
+        *spent += cpu_time() - before;
         outcomes.expect("a known level").remove(0)
     }
 
@@ -94,7 +93,7 @@ impl Bench {
         name(&format!("q{}", batch % self.queues.max(1)))
     }
 
-    /// Gives every queue limits that each claim is counted against, and that none reaches.
+    /// Gives every queue limits that are checked on each claim but never reached.
     fn limit_queues(&mut self) {
         let unmeasured = &mut Duration::default();
         self.apply(Command::SetLevel(FEATURE_LEVEL), unmeasured);
@@ -196,7 +195,7 @@ fn bench() -> Bench {
 fn report(what: &str, bench: &Bench, before: u64) {
     assert_eq!(bench.state.task_rows(), ROWS);
     let bytes = resident_bytes() - before;
-    println!("{what}: {} bytes a row", bytes / ROWS);
+    println!("{what}: {} bytes per task", bytes / ROWS);
 }
 
 fn main() {

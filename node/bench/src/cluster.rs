@@ -1,5 +1,4 @@
-//! Three members of this binary on loopback addresses. They are started, formatted and initialized as the operator
-//! does it.
+//! A local cluster of three member processes on loopback addresses, bootstrapped as the operator does it.
 
 use std::fs::File;
 use std::net::Ipv4Addr;
@@ -14,7 +13,7 @@ use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use super::BenchArgs;
+use super::Options;
 use member::config::Ports;
 use member::process;
 use raft::certs::Authority;
@@ -22,28 +21,27 @@ use raft::loopback::own_address;
 use raft::transport::tls::member_name;
 use server::client_tls::{CERTIFICATE_FILE, KEY_FILE};
 
-pub mod bucket;
+mod access;
+pub mod backup;
 mod learner;
-pub mod look;
-mod rules;
+pub mod usage;
 
 const MEMBERS: usize = 3;
 const INCARNATION: u16 = 1;
 /// The name in the certificates of the client ports.
 const SERVER_NAME: &str = "localhost";
-/// Longest wait for a member to answer, or for the store to have a leader.
+/// For a member to respond, or for a leader to be elected.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
-/// Longest wait for a member with many tasks to become ready.
+/// For a member with a large backlog to become ready.
 const READY_TIMEOUT: Duration = Duration::from_secs(300);
-/// Longest wait for a killed member to end.
-const END_TIMEOUT: Duration = Duration::from_secs(5);
-const ASK_AGAIN: Duration = Duration::from_millis(20);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Members are named by their index here, which is one below their number.
-pub struct LocalStore {
+/// A member's index is its member number minus one.
+pub struct LocalCluster {
     dir: PathBuf,
     keep: bool,
-    pub has_rules: bool,
+    pub has_rbac: bool,
     cluster_id: String,
     authority: Authority,
     operator: ClientTls,
@@ -56,12 +54,13 @@ struct Member {
     process: Child,
 }
 
-impl LocalStore {
-    pub async fn start(args: &BenchArgs) -> anyhow::Result<LocalStore> {
-        let dir = args
+impl LocalCluster {
+    pub async fn start(options: &Options) -> anyhow::Result<LocalCluster> {
+        let dir = options
             .dir
             .join(format!("taskstore-bench-{}", std::process::id()));
-        std::fs::create_dir_all(&dir).with_context(|| format!("cannot make {}", dir.display()))?;
+        std::fs::create_dir_all(&dir)
+            .with_context(|| format!("cannot create {}", dir.display()))?;
         let cluster_id = Uuid::new_v4().to_string();
         let authority = Authority::new(&cluster_id)?;
         let operator = authority.operator()?;
@@ -70,10 +69,10 @@ impl LocalStore {
             cert_pem: operator.certificate_pem,
             key_pem: operator.key_pem,
         };
-        let mut store = LocalStore {
+        let mut store = LocalCluster {
             dir,
-            keep: args.keep,
-            has_rules: args.rules,
+            keep: options.keep,
+            has_rbac: options.rbac,
             cluster_id,
             authority,
             operator,
@@ -82,10 +81,7 @@ impl LocalStore {
         for _ in 0..MEMBERS {
             store.add()?;
         }
-        store
-            .bootstrap()
-            .await
-            .with_context(|| store.last_words())?;
+        store.bootstrap().await.with_context(|| store.log_tails())?;
         Ok(store)
     }
 
@@ -121,7 +117,7 @@ impl LocalStore {
         self.data_dir(index).with_extension("log")
     }
 
-    /// The file with the token that clients show a store with rules.
+    /// The clients' token, if authorization is enabled.
     pub fn token_file(&self) -> PathBuf {
         self.dir.join("token")
     }
@@ -132,8 +128,8 @@ impl LocalStore {
             .create(true)
             .append(true)
             .open(self.log_file(index))?;
-        let program = std::env::current_exe().context("cannot find this program")?;
-        let child = Command::new(program)
+        let binary = std::env::current_exe().context("cannot find the current executable")?;
+        let child = Command::new(binary)
             .arg("member")
             .arg("--data-dir")
             .arg(self.data_dir(index))
@@ -157,20 +153,20 @@ impl LocalStore {
         for index in 0..MEMBERS {
             self.format(index).await?;
         }
-        // Once two members have begun, they may lead the third one, which then takes no rules any more.
-        if self.has_rules {
-            let access = Some(self.new_rules()?);
+        // Set the rules first: once two members elect a leader, the third no longer accepts initial rules.
+        if self.has_rbac {
+            let access = Some(self.create_access()?);
             let rules = v1::SetAccessRequest { access };
             for index in 0..MEMBERS {
                 let mut admin = self.admin(index).await?;
                 admin
                     .set_access(rules.clone())
                     .await
-                    .context("set the rules")?;
+                    .context("set access rules")?;
             }
         }
         for index in 0..MEMBERS {
-            let voters = (0..MEMBERS).map(|voter| self.named(voter)).collect();
+            let voters = (0..MEMBERS).map(|voter| self.descriptor(voter)).collect();
             let request = v1::InitializeRequest { voters };
             let mut admin = self.admin(index).await?;
             admin.initialize(request).await.context("initialize")?;
@@ -178,8 +174,7 @@ impl LocalStore {
         self.leader().await.map(drop)
     }
 
-    /// Returns a member as the others know it.
-    fn named(&self, index: usize) -> v1::Member {
+    fn descriptor(&self, index: usize) -> v1::Member {
         v1::Member {
             id: member_id(index),
             name: self.members[index].address.to_string(),
@@ -203,7 +198,7 @@ impl LocalStore {
 
     /// Connects to the member's admin port. Retries until the member listens.
     async fn admin(&self, index: usize) -> anyhow::Result<admin::Client> {
-        retried(START_TIMEOUT, async || self.connect(index).await).await
+        retry(START_TIMEOUT, async || self.connect(index).await).await
     }
 
     /// Returns the index of the leader and its status, once there is one that is ready.
@@ -215,17 +210,19 @@ impl LocalStore {
                     return Ok((index, raft));
                 }
             }
-            bail!("no member leads after {} s", START_TIMEOUT.as_secs())
+            bail!("no leader after {} s", START_TIMEOUT.as_secs())
         };
-        retried(START_TIMEOUT, find).await
+        retry(START_TIMEOUT, find).await
     }
 
-    /// Returns the status of a member. Fails unless that is ready.
+    /// Fails unless the member is ready.
     async fn ready(&self, index: usize) -> anyhow::Result<v1::MemberStatus> {
         let mut admin = self.connect(index).await?;
         let watched = admin.watch_status(v1::WatchStatusRequest {}).await?;
         let status = watched.into_inner().message().await?;
-        status.filter(|it| it.ready).context("it is not ready")
+        status
+            .filter(|it| it.ready)
+            .context("the member is not ready")
     }
 
     async fn connect(&self, index: usize) -> anyhow::Result<admin::Client> {
@@ -272,21 +269,20 @@ impl LocalStore {
         Ok(self.members[index].process.kill().await?)
     }
 
-    /// Returns the index of a member that does not lead.
     pub async fn follower(&self) -> anyhow::Result<usize> {
         Ok((self.leader().await?.0 + 1) % MEMBERS)
     }
 
-    pub async fn start_again(&mut self, index: usize) -> anyhow::Result<()> {
+    pub async fn restart(&mut self, index: usize) -> anyhow::Result<()> {
         let member = &self.members[index];
         self.members[index].process = self.spawn(index, &member.volume_uid, member.address)?;
         self.until_ready(index).await
     }
 
     async fn until_ready(&self, index: usize) -> anyhow::Result<()> {
-        let ready = retried(READY_TIMEOUT, async || self.ready(index).await).await;
-        let told = |_| anyhow!("a member is not ready\n{}", self.last_words());
-        ready.map(drop).map_err(told)
+        let ready = retry(READY_TIMEOUT, async || self.ready(index).await).await;
+        let with_logs = |_| anyhow!("a member is not ready\n{}", self.log_tails());
+        ready.map(drop).map_err(with_logs)
     }
 
     pub fn members(&self) -> usize {
@@ -297,14 +293,14 @@ impl LocalStore {
         &self.dir
     }
 
-    /// Starts to measure the highest memory use anew, if the system allows that.
-    pub fn forget_resident_bytes(&self) {
+    /// Best effort: the kernel may not allow it.
+    pub fn reset_peak_memory(&self) {
         for pid in self.processes() {
             let _ = std::fs::write(format!("/proc/{pid}/clear_refs"), "5");
         }
     }
 
-    /// Returns the most memory that any member has held since `forget_resident_bytes`.
+    /// Returns the highest RSS of any member since `reset_peak_memory`.
     pub fn resident_bytes_max(&self) -> u64 {
         let all = self.processes().into_iter().flat_map(process::memory);
         all.map(|it| it.resident_bytes_max).max().unwrap_or(0)
@@ -316,16 +312,16 @@ impl LocalStore {
         members.filter_map(|member| member.process.id()).collect()
     }
 
-    /// Returns the end of each member's log, which shows what went wrong.
-    fn last_words(&self) -> String {
-        let mut words = String::new();
+    /// Returns the last lines of each member's log, for error messages.
+    fn log_tails(&self) -> String {
+        let mut tails = String::new();
         for index in 0..self.members.len() {
             let text = std::fs::read_to_string(self.log_file(index)).unwrap_or_default();
             let lines: Vec<_> = text.lines().collect();
             let last = lines[lines.len().saturating_sub(5)..].join("\n  ");
-            words += &format!("member {}:\n  {last}\n", index + 1);
+            tails += &format!("member {}:\n  {last}\n", index + 1);
         }
-        words
+        tails
     }
 }
 
@@ -333,32 +329,32 @@ fn member_id(index: usize) -> u64 {
     (u64::from(INCARNATION) << 32) + index as u64 + 1
 }
 
-/// Asks again and again until that succeeds. After `patience` it returns the last error.
-async fn retried<T>(
-    patience: Duration,
-    ask: impl AsyncFn() -> anyhow::Result<T>,
+/// Retries until success. Returns the last error after the timeout.
+async fn retry<T>(
+    timeout: Duration,
+    attempt: impl AsyncFn() -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
-    let deadline = Instant::now() + patience;
+    let deadline = Instant::now() + timeout;
     loop {
-        match ask().await {
-            Err(_) if Instant::now() <= deadline => sleep(ASK_AGAIN).await,
-            answer => return answer,
+        match attempt().await {
+            Err(_) if Instant::now() <= deadline => sleep(POLL_INTERVAL).await,
+            result => return result,
         }
     }
 }
 
-impl Drop for LocalStore {
+impl Drop for LocalCluster {
     fn drop(&mut self) {
         for member in &mut self.members {
             let _ = member.process.start_kill();
         }
         // The directory must not be removed before the processes have ended.
-        let patience = std::time::Instant::now() + END_TIMEOUT;
+        let timeout = std::time::Instant::now() + EXIT_TIMEOUT;
         for member in &mut self.members {
             while matches!(member.process.try_wait(), Ok(None))
-                && std::time::Instant::now() < patience
+                && std::time::Instant::now() < timeout
             {
-                std::thread::sleep(ASK_AGAIN);
+                std::thread::sleep(POLL_INTERVAL);
             }
         }
         if self.keep {

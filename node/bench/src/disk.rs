@@ -1,5 +1,4 @@
-//! Measures the disk alone: how fast it appends as many bytes as a task has, each time with an fdatasync, and what a
-//! folder holds.
+//! Measures the raw fdatasync rate of the disk, and the size of directories.
 
 use std::fs::{self, File, Metadata};
 use std::io::{self, Seek, SeekFrom, Write};
@@ -7,10 +6,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 const MEASURE_FOR: Duration = Duration::from_millis(500);
-/// Size of the file, which is filled first, like the log's segments, so that no measured write allocates space.
+/// The file is preallocated like a log segment, so that no measured write allocates space.
 const FILE_BYTES: usize = 16 << 20;
 
-/// Returns how many appends with fdatasync the disk does per second.
 pub fn fdatasync_per_second(dir: &Path, bytes: usize) -> io::Result<f64> {
     let path = dir.join("fdatasync.probe");
     let measured = measure(&path, bytes);
@@ -39,14 +37,14 @@ fn measure(path: &Path, bytes: usize) -> io::Result<f64> {
     Ok(f64::from(writes) / begin.elapsed().as_secs_f64())
 }
 
-/// Returns all files below a folder.
-pub fn files(folder: &Path) -> io::Result<Vec<(PathBuf, Metadata)>> {
+/// Lists the files under a directory, recursively.
+pub fn files(dir: &Path) -> io::Result<Vec<(PathBuf, Metadata)>> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(dir)? {
         let entry = entry?;
         match entry.metadata() {
-            Ok(of) if of.is_dir() => found.extend(files(&entry.path())?),
-            Ok(of) => found.push((entry.path(), of)),
+            Ok(metadata) if metadata.is_dir() => found.extend(files(&entry.path())?),
+            Ok(metadata) => found.push((entry.path(), metadata)),
             // The file was deleted meanwhile.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(error),

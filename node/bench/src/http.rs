@@ -1,4 +1,4 @@
-//! The bench's calls over HTTP/1.1 and JSON, on one kept connection, as a plain client makes them.
+//! A plain HTTP/1.1 and JSON client on one keep-alive connection.
 
 use std::net::ToSocketAddrs;
 
@@ -10,15 +10,13 @@ use reqwest::header::CONTENT_TYPE;
 use serde_json::{Value, json};
 use taskstore_api::{Endpoints, v1};
 
-use super::load::NAMESPACE;
+use crate::workload::NAMESPACE;
 
 pub struct HttpClient {
     client: Client,
-    /// The beginning of the URL of each call.
-    base: String,
+    base_url: String,
     queue: String,
     new_task: Value,
-    /// The token for a store with rules.
     token: Option<String>,
 }
 
@@ -45,7 +43,7 @@ impl HttpClient {
         };
         Ok(HttpClient {
             client: client.build()?,
-            base: format!("{origin}/v1/namespaces/{NAMESPACE}"),
+            base_url: format!("{origin}/v1/namespaces/{NAMESPACE}"),
             queue: queue.to_owned(),
             new_task: json!({"payload": STANDARD.encode(payload)}),
             token: token.map(|token| token.trim().to_owned()),
@@ -71,7 +69,7 @@ impl HttpClient {
         }
     }
 
-    /// Returns how many tasks there were.
+    /// Returns the number of completed tasks.
     pub async fn complete(&self, claimed: &[Value]) -> anyhow::Result<u64> {
         if let [one] = claimed {
             let id = one["task"]["id"].as_str().context("a task without id")?;
@@ -91,13 +89,13 @@ impl HttpClient {
     }
 
     async fn post(&self, path: &str, body: &Value) -> anyhow::Result<Value> {
-        let mut request = self.client.post(format!("{}/{path}", self.base));
+        let mut request = self.client.post(format!("{}/{path}", self.base_url));
         if let Some(token) = &self.token {
             request = request.bearer_auth(token);
         }
         let request = request.header(CONTENT_TYPE, "application/json");
-        let answer = request.body(body.to_string()).send().await?;
-        let (status, body) = (answer.status(), answer.text().await?);
+        let response = request.body(body.to_string()).send().await?;
+        let (status, body) = (response.status(), response.text().await?);
         ensure!(status.is_success(), "{status}: {body}");
         Ok(serde_json::from_str(&body)?)
     }

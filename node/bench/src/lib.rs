@@ -1,108 +1,114 @@
-//! `taskstore bench`: measures the store on this machine, and what its disk can do.
+//! The benchmarks behind `taskstore bench`.
 //!
-//! Without `--existing` it starts three real members of this binary, with TLS between them and on the client port.
-//! Their directory is removed at the end.
+//! `run` starts a `cluster` of three member processes with TLS, unless it is given an existing store. Each of the
+//! `scenarios` drives a `workload` against it and prints a `report`. The clients come from the crate in `load/`;
+//! `redis/` compares the results with Redis, and `examples/` measures the state machine alone.
 
+mod cluster;
 mod disk;
 mod http;
-mod load;
 mod report;
+mod scenarios;
 mod scrape;
-mod store;
-mod suite;
+mod workload;
 
+use std::fmt::Arguments;
 use std::path::PathBuf;
-use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 use tracing::subscriber::NoSubscriber;
 
-use super::store::Store;
+use taskstore_api::Endpoints;
+
+/// A store that the benchmark does not start itself.
+pub struct ExistingStore {
+    pub endpoints: Endpoints,
+    pub token_file: Option<PathBuf>,
+}
+
+/// Prints one line of results.
+pub type PrintLine = fn(Arguments);
 
 #[derive(Debug, Clone, Args)]
-pub struct BenchArgs {
-    /// Measures the store at --endpoint instead of starting one.
-    #[arg(long)]
-    pub existing: bool,
-    #[command(flatten)]
-    pub store: Store,
-    /// Folder for the members' data, which must be on a disk, not in memory.
+pub struct Options {
+    /// Directory for the members' data. Must be on a disk, not tmpfs.
     #[arg(long, default_value = "/var/tmp")]
     pub dir: PathBuf,
-    /// Duration of each row, in seconds.
+    /// Duration of each scenario, in seconds.
     #[arg(long, default_value_t = 10)]
     pub seconds: u64,
-    /// Size of each task's payload.
+    /// Payload size of each task.
     #[arg(long, default_value_t = 1_024)]
     pub payload_bytes: usize,
-    /// Numbers of clients at a time. The cycle row and the batch row run once for each.
+    /// Numbers of concurrent clients. The cycle and batch scenarios run once for each.
     #[arg(long, value_delimiter = ',', default_values_t = [1, 16, 64, 256])]
     pub clients: Vec<usize>,
-    /// Number of tasks in one batch of the batched rows.
+    /// Tasks per batch in the batched scenarios.
     #[arg(long, default_value_t = 100)]
     pub batch: usize,
-    /// Rows to run.
-    #[arg(long, value_delimiter = ',', value_enum,
-          default_values_t = [Row::Create, Row::Cycle, Row::Batch, Row::Snapshot, Row::LeaderKill])]
-    pub rows: Vec<Row>,
-    /// Number of pending tasks in the volume row and the backup row.
+    /// Scenarios to run.
+    #[arg(long, alias = "rows", value_delimiter = ',', value_enum,
+          default_values_t = [Scenario::Create, Scenario::Cycle, Scenario::Batch, Scenario::Snapshot, Scenario::LeaderKill])]
+    pub scenarios: Vec<Scenario>,
+    /// Backlog size in the volume and backup scenarios.
     #[arg(long, default_value_t = 1_000_000)]
     pub tasks: usize,
-    /// Folder for the bucket of the backup row. Best on another disk or in memory, because a real bucket is
-    /// elsewhere too. By default it is next to the members' data.
+    /// Directory that stands in for the bucket in the backup scenario, ideally on another disk or tmpfs. The default is
+    /// next to the members' data.
     #[arg(long)]
     pub bucket_dir: Option<PathBuf>,
-    /// Duration of the steady row, in minutes.
+    /// Duration of the steady scenario, in minutes.
     #[arg(long, default_value_t = 10)]
     pub minutes: u64,
-    /// Protocols that the clients use.
+    /// Client protocols.
     #[arg(long, value_delimiter = ',', value_enum, default_values_t = [Protocol::Grpc])]
     pub protocols: Vec<Protocol>,
-    /// Lets all clients be tasks of one program that share a client, instead of programs with a client each.
+    /// Share one client and its connections, like concurrent tasks in one process.
     #[arg(long)]
     pub shared_client: bool,
-    /// Sends each complete together with the next claim, as workers do. Only gRPC can.
-    #[arg(long, conflicts_with = "protocols")]
-    pub together: bool,
-    /// Gives the new store rules of who may do what. The clients show the token of a ServiceAccount.
-    #[arg(long, conflicts_with = "existing")]
-    pub rules: bool,
-    /// Prints one JSON object per row instead of the table.
+    /// Pipeline each complete with the next claim, as workers do. gRPC only.
+    #[arg(long, alias = "together", conflicts_with = "protocols")]
+    pub pipeline: bool,
+    /// Enable authorization. Clients authenticate with a ServiceAccount token.
+    #[arg(long, alias = "rules")]
+    pub rbac: bool,
+    /// Print one JSON object per result instead of a table.
     #[arg(long)]
     pub json: bool,
-    /// Keeps the members' directory, with their logs.
+    /// Keep the members' data and logs afterwards.
     #[arg(long)]
     pub keep: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Row {
+pub enum Scenario {
     /// One client creates one task at a time, at the leader and at a follower.
     Create,
     /// Create, claim and complete, one task per call.
     Cycle,
     /// Create, claim and complete in batches.
     Batch,
-    /// Creates while the leader cuts a snapshot.
+    /// Create latency while the leader takes snapshots.
     Snapshot,
-    /// Creates while the leader is killed: the longest time without an acknowledgement.
+    /// Failover time: the longest write gap after the leader is killed.
     LeaderKill,
-    /// Many pending tasks: memory, disk, restarts, claims and snapshots. Runs on a store of its own.
+    /// Memory, disk, restarts, claims and snapshots with a large backlog.
     Volume,
-    /// Create, claim and complete in batches for minutes, to see whether memory and disk use stay flat. Runs on a
-    /// store of its own.
+    /// Soak test: checks that memory and disk usage stay flat.
     Steady,
-    /// Backup, drill and restore of many pending tasks, and log shipping, while tasks are created. Runs on a store
-    /// of its own.
+    /// Backup, restore test, restore and log shipping with a large backlog, under load.
     Backup,
 }
 
-impl Row {
-    /// Returns whether the row needs a store of its own. Its tasks would slow down the next rows, and tasks of
-    /// other rows would distort its figures.
-    fn wants_own_store(self) -> bool {
-        matches!(self, Row::Volume | Row::Steady | Row::Backup)
+impl Scenario {
+    fn needs_local_cluster(self) -> bool {
+        !matches!(self, Scenario::Create | Scenario::Cycle | Scenario::Batch)
+    }
+
+    /// Whether the scenario must not share a store, because leftover tasks would distort the results.
+    fn needs_fresh_store(self) -> bool {
+        matches!(self, Scenario::Volume | Scenario::Steady | Scenario::Backup)
     }
 }
 
@@ -113,13 +119,15 @@ pub enum Protocol {
     Http,
 }
 
-pub async fn run(args: BenchArgs) -> anyhow::Result<ExitCode> {
-    // The clients of HTTP need one, whether their calls are encrypted or not.
+/// Runs the selected scenarios. A local cluster runs the current executable, which must be `taskstore`.
+pub async fn run(
+    options: Options,
+    existing: Option<ExistingStore>,
+    print: PrintLine,
+) -> anyhow::Result<()> {
+    // reqwest needs a provider even without TLS.
     let _ = rustls::crypto::ring::default_provider().install_default();
-    // Most programs have a subscriber. Without any, libraries would format spans for the `log` crate.
+    // Match real applications: without any subscriber, libraries format spans for the `log` crate.
     let _ = tracing::subscriber::set_global_default(NoSubscriber::default());
-    tokio::select! {
-        done = suite::run(args) => done.map(|()| ExitCode::SUCCESS),
-        _ = tokio::signal::ctrl_c() => Ok(ExitCode::from(130)),
-    }
+    scenarios::run(options, existing, print).await
 }

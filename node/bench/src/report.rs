@@ -1,10 +1,13 @@
-//! The results of the rows: an object for programs, and for people a row of the table or a line for each figure.
+//! Prints results as JSON, as a table row, or as one line per metric.
 
+use anyhow::ensure;
 use load::clients::Measured;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-/// The heads of the table with the figures under them.
+use crate::PrintLine;
+
+/// Column headers, each with its metric.
 const COLUMNS: [(&str, &str); 10] = [
     ("workload", "workload"),
     ("via", "protocol"),
@@ -17,82 +20,98 @@ const COLUMNS: [(&str, &str); 10] = [
     ("fdatasync/s", "fdatasync_per_second"),
     ("memory", "resident_bytes_max"),
 ];
-/// Figures that only some rows of the table have. They stand below the row.
-const OF_SOME: [&str; 2] = ["snapshots", "write_gap_ms"];
+/// Metrics of some scenarios only, printed below the row.
+const EXTRA_METRICS: [&str; 2] = ["snapshots", "write_gap_ms"];
 
-/// The figures of a row, each under its name. The names say the units.
-pub struct Figures(Vec<(&'static str, Value)>);
+/// The metrics of one scenario. Their names include the units.
+pub struct Report {
+    metrics: Vec<(&'static str, Value)>,
+    print: PrintLine,
+}
 
-impl Figures {
-    pub fn of(workload: &str) -> Figures {
-        Figures(vec![("workload", workload.into())])
+impl Report {
+    pub fn new(workload: &str, print: PrintLine) -> Report {
+        let metrics = vec![("workload", workload.into())];
+        Report { metrics, print }
     }
 
-    pub fn add(&mut self, name: &'static str, figure: impl Serialize) {
-        let figure = serde_json::to_value(figure).expect("a figure holds nothing that JSON cannot");
-        self.0.push((name, figure));
+    pub fn add(&mut self, name: &'static str, value: impl Serialize) {
+        let value = serde_json::to_value(value).expect("a metric is serializable");
+        self.metrics.push((name, value));
     }
 
-    /// Prints an object, or a line for each figure, with the errors of these loads at the end. A list has a line for
-    /// each item.
-    pub fn print(mut self, is_json: bool, loads: &[Measured]) {
+    /// Prints JSON or one line per metric, ending with the total errors of these runs.
+    pub fn print(mut self, is_json: bool, loads: &[Measured]) -> anyhow::Result<()> {
         self.add("errors", loads.iter().map(|load| load.errors).sum::<u64>());
         match is_json {
             true => self.print_json(),
             false => self.print_lines(),
         }
         loads.iter().for_each(warn);
+        ensure_progress(loads)
     }
 
-    /// Prints an object, or a row of the table.
-    pub fn print_row(self, is_json: bool, load: &Measured) {
+    /// Prints JSON or a table row.
+    pub fn print_row(self, is_json: bool, load: &Measured) -> anyhow::Result<()> {
         match is_json {
             true => self.print_json(),
             false => self.print_cells(),
         }
         warn(load);
+        ensure_progress(std::slice::from_ref(load))
     }
 
     fn print_lines(&self) {
-        for (name, figure) in &self.0 {
-            let items = figure
+        for (name, value) in &self.metrics {
+            let items = value
                 .as_array()
-                .map_or(std::slice::from_ref(figure), Vec::as_slice);
+                .map_or(std::slice::from_ref(value), Vec::as_slice);
             for item in items {
-                println!("{name:<34} {}", text(name, item));
+                (self.print)(format_args!("{name:<34} {}", text(name, item)));
             }
         }
     }
 
     fn print_cells(&self) {
         let found = |name: &str| {
-            let (name, figure) = self.0.iter().find(|(known, _)| *known == name)?;
-            Some(text(name, figure))
+            let (name, value) = self.metrics.iter().find(|(known, _)| *known == name)?;
+            Some(text(name, value))
         };
         let cells = COLUMNS.map(|(_, name)| found(name).unwrap_or_default());
-        println!("{}", row(cells.each_ref().map(String::as_str)));
-        for name in OF_SOME {
-            if let Some(figure) = found(name) {
-                println!("{name:>16} {figure}");
+        (self.print)(format_args!(
+            "{}",
+            row(cells.each_ref().map(String::as_str))
+        ));
+        for name in EXTRA_METRICS {
+            if let Some(value) = found(name) {
+                (self.print)(format_args!("{name:>16} {value}"));
             }
         }
     }
 
     fn print_json(&self) {
-        let figures = self.0.iter().cloned();
-        let figures: Map<_, _> = figures.map(|(name, of)| (name.to_owned(), of)).collect();
-        println!("{}", Value::from(figures));
+        let values = self.metrics.iter().cloned();
+        let values: Map<_, _> = values.map(|(name, of)| (name.to_owned(), of)).collect();
+        (self.print)(format_args!("{}", Value::from(values)));
     }
+}
+
+fn ensure_progress(loads: &[Measured]) -> anyhow::Result<()> {
+    ensure!(
+        loads.iter().any(|load| load.tasks > 0),
+        "the store processed no tasks"
+    );
+    Ok(())
 }
 
 fn warn(load: &Measured) {
     if let Some(error) = &load.error {
-        eprintln!("the first of {} errors: {error}", load.errors);
+        eprintln!("first of {} errors: {error}", load.errors);
     }
 }
 
-pub fn print_head() {
-    println!("{}", row(COLUMNS.map(|(head, _)| head)));
+pub fn print_header(print: PrintLine) {
+    print(format_args!("{}", row(COLUMNS.map(|(header, _)| header))));
 }
 
 fn row([workload, others @ ..]: [&str; COLUMNS.len()]) -> String {
@@ -100,8 +119,8 @@ fn row([workload, others @ ..]: [&str; COLUMNS.len()]) -> String {
     format!("{workload:<16}{others}")
 }
 
-fn text(name: &str, figure: &Value) -> String {
-    match (figure, figure.as_u64()) {
+fn text(name: &str, value: &Value) -> String {
+    match (value, value.as_u64()) {
         (Value::String(text), _) => text.clone(),
         (_, Some(bytes)) if name.contains("bytes") && bytes >> 20 > 0 => {
             format!("{} MiB", bytes >> 20)
@@ -112,6 +131,6 @@ fn text(name: &str, figure: &Value) -> String {
             let parts = parts.map(|(name, part)| format!("{name} {}", text(name, part)));
             parts.collect::<Vec<_>>().join(", ")
         }
-        _ => figure.to_string(),
+        _ => value.to_string(),
     }
 }

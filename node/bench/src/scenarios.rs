@@ -1,219 +1,239 @@
-//! Runs the rows of the bench one after another.
+//! Runs the selected scenarios in order.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use hdrhistogram::Histogram;
 use load::clients::Measured;
 use taskstore_api::Endpoints;
 use uuid::Uuid;
 
-use super::load::{Kind, Load};
-use super::report::{Figures, print_head};
-use super::store::LocalStore;
-use super::{BenchArgs, Protocol, Row, disk};
+use crate::cluster::LocalCluster;
+use crate::report::{Report, print_header};
+use crate::workload::{Kind, Workload};
+use crate::{ExistingStore, Options, PrintLine, Protocol, Scenario, disk};
 
 mod backup;
 mod steady;
 mod volume;
 
-/// Clients that create tasks while a snapshot is cut or the leader is killed.
+/// Clients that create tasks during a snapshot or a failover.
 const BACKGROUND_CLIENTS: usize = 16;
 /// Tasks in each snapshot, in addition to those of the running creates.
 const SNAPSHOT_TASKS: usize = 50_000;
 const SNAPSHOT_PAYLOAD_BYTES: usize = 1 << 10;
-/// How long clients work before an event, so that they have connected by then.
-const WARM: Duration = Duration::from_secs(1);
+/// Lets the clients connect before an event.
+const WARM_UP: Duration = Duration::from_secs(1);
 
-struct Suite {
-    args: BenchArgs,
-    store: Option<LocalStore>,
+struct Runner {
+    options: Options,
+    /// `None` for an existing store.
+    store: Option<LocalCluster>,
+    existing: Option<ExistingStore>,
+    print: PrintLine,
     dir: PathBuf,
     protocol: Protocol,
 }
 
-pub async fn run(args: BenchArgs) -> anyhow::Result<()> {
+pub async fn run(
+    options: Options,
+    existing: Option<ExistingStore>,
+    print: PrintLine,
+) -> anyhow::Result<()> {
     ensure!(
-        args.batch > 0 && args.seconds > 0,
-        "--batch and --seconds must be above 0"
+        options.batch > 0 && options.seconds > 0,
+        "--batch and --seconds must be greater than 0"
     );
-    ensure!(!args.clients.contains(&0), "--clients must be above 0");
-    let store = match args.existing {
-        true => None,
-        false => Some(LocalStore::start(&args).await?),
+    ensure!(
+        !options.clients.contains(&0),
+        "--clients must be greater than 0"
+    );
+    let store = match existing {
+        Some(_) => None,
+        None => Some(LocalCluster::start(&options).await?),
     };
     let dir = store
         .as_ref()
-        .map_or(args.dir.clone(), |store| store.dir().to_owned());
-    if !args.json && !args.rows.iter().all(|row| row.wants_own_store()) {
-        print_head();
+        .map_or(options.dir.clone(), |store| store.dir().to_owned());
+    if !options.json
+        && !options
+            .scenarios
+            .iter()
+            .all(|scenario| scenario.needs_fresh_store())
+    {
+        print_header(print);
     }
-    let rows = args.rows.clone();
-    let mut suite = Suite {
-        args,
+    let scenarios = options.scenarios.clone();
+    let mut runner = Runner {
+        options,
         store,
+        existing,
+        print,
         dir,
         protocol: Protocol::Grpc,
     };
     let mut last = None;
-    for row in rows {
-        for protocol in suite.args.protocols.clone() {
-            if last.is_some_and(|last: Row| last.wants_own_store() || row.wants_own_store()) {
-                suite.start_over().await?;
+    for scenario in scenarios {
+        if runner.existing.is_some() && scenario.needs_local_cluster() {
+            eprintln!("skipping {scenario:?}: it cannot run against an existing store");
+            continue;
+        }
+        for protocol in runner.options.protocols.clone() {
+            if last.is_some_and(|last: Scenario| {
+                last.needs_fresh_store() || scenario.needs_fresh_store()
+            }) {
+                runner.replace_store().await?;
             }
-            last = Some(row);
-            suite.protocol = protocol;
-            suite.row(row).await?;
+            last = Some(scenario);
+            runner.protocol = protocol;
+            runner.scenario(scenario).await?;
         }
     }
     Ok(())
 }
 
-impl Suite {
-    async fn row(&mut self, row: Row) -> anyhow::Result<()> {
-        match row {
-            Row::Create => self.creates().await,
-            Row::Cycle => self.cycles("cycle", 1).await,
-            Row::Batch => self.cycles("cycle-batch", self.args.batch).await,
-            Row::Snapshot => self.snapshot().await,
-            Row::LeaderKill => self.leader_kill().await,
-            Row::Volume => self.volume().await,
-            Row::Steady => self.steady().await,
-            Row::Backup => self.backup().await,
+impl Runner {
+    async fn scenario(&mut self, scenario: Scenario) -> anyhow::Result<()> {
+        match scenario {
+            Scenario::Create => self.creates().await,
+            Scenario::Cycle => self.cycles("cycle", 1).await,
+            Scenario::Batch => self.cycles("cycle-batch", self.options.batch).await,
+            Scenario::Snapshot => self.snapshot().await,
+            Scenario::LeaderKill => self.leader_kill().await,
+            Scenario::Volume => self.volume().await,
+            Scenario::Steady => self.steady().await,
+            Scenario::Backup => self.backup().await,
         }
     }
 
-    /// Replaces a store that a row has filled with a new one.
-    async fn start_over(&mut self) -> anyhow::Result<()> {
+    async fn replace_store(&mut self) -> anyhow::Result<()> {
         if self.store.take().is_some() {
-            self.store = Some(LocalStore::start(&self.args).await?);
+            self.store = Some(LocalCluster::start(&self.options).await?);
         }
         Ok(())
     }
 
-    /// Returns lists of endpoints that spread the clients over the members, as a Service does.
-    async fn spread(&self) -> anyhow::Result<Vec<Endpoints>> {
-        let endpoints = match &self.store {
-            Some(store) => store.endpoints().await?,
-            None => self.args.store.endpoints()?,
+    /// Returns one rotation of the endpoints per member, to spread clients as a Service does.
+    async fn rotated_endpoints(&self) -> anyhow::Result<Vec<Endpoints>> {
+        let endpoints = match &self.existing {
+            Some(existing) => existing.endpoints.clone(),
+            None => self.store.as_ref().context("no store")?.endpoints().await?,
         };
-        let turned = |by: usize| {
-            let mut turned = endpoints.clone();
-            turned.addresses.rotate_left(by);
-            turned
+        let rotated = |by: usize| {
+            let mut rotated = endpoints.clone();
+            rotated.addresses.rotate_left(by);
+            rotated
         };
-        Ok((0..endpoints.addresses.len()).map(turned).collect())
+        Ok((0..endpoints.addresses.len()).map(rotated).collect())
     }
 
-    async fn load(&self, kind: Kind, clients: usize, batch: usize) -> anyhow::Result<Load> {
+    async fn load(&self, kind: Kind, clients: usize, batch: usize) -> anyhow::Result<Workload> {
         let store = self.store.as_ref();
-        Ok(Load {
+        Ok(Workload {
             kind,
             protocol: self.protocol,
             queue: format!("q-{}", Uuid::new_v4().simple()),
             clients,
             batch,
-            payload_bytes: self.args.payload_bytes,
-            endpoints: self.spread().await?,
+            payload_bytes: self.options.payload_bytes,
+            endpoints: self.rotated_endpoints().await?,
             token_file: match store {
-                Some(store) => store.has_rules.then(|| store.token_file()),
-                None => self.args.store.token_file.clone(),
+                Some(store) => store.has_rbac.then(|| store.token_file()),
+                None => self.existing.as_ref().and_then(|it| it.token_file.clone()),
             },
-            is_shared: self.args.shared_client,
-            processes: store.map_or(Vec::new(), LocalStore::processes),
+            is_shared: self.options.shared_client,
+            processes: store.map_or(Vec::new(), LocalCluster::processes),
         })
     }
 
-    /// Begins a row: measures memory anew, and returns how many fdatasyncs per second the disk can do now.
-    fn begin_row(&self) -> anyhow::Result<f64> {
+    /// Resets peak memory and returns the disk's current fdatasync rate.
+    fn begin_scenario(&self) -> anyhow::Result<f64> {
         if let Some(store) = &self.store {
-            store.forget_resident_bytes();
+            store.reset_peak_memory();
         }
-        let bytes = self.args.payload_bytes;
+        let bytes = self.options.payload_bytes;
         Ok(disk::fdatasync_per_second(&self.dir, bytes)?)
     }
 
     async fn creates(&self) -> anyhow::Result<()> {
         let whole = self.load(Kind::Create, 1, 1).await?;
-        let places: &[(&str, usize)] = match &self.store {
+        let targets: &[(&str, usize)] = match &self.store {
             Some(_) => &[("create@leader", 0), ("create@follower", 1)],
             None => &[("create", 0)],
         };
-        for (workload, place) in places {
+        for (workload, index) in targets {
             let mut load = whole.clone();
-            load.endpoints = vec![load.endpoints.swap_remove(*place)];
+            load.endpoints = vec![load.endpoints.swap_remove(*index)];
             self.measure(workload, load).await?;
         }
         Ok(())
     }
 
     async fn cycles(&self, workload: &str, batch: usize) -> anyhow::Result<()> {
-        let kind = match self.args.together {
-            true => Kind::CycleTogether,
+        let kind = match self.options.pipeline {
+            true => Kind::PipelinedCycle,
             false => Kind::Cycle,
         };
-        for clients in &self.args.clients {
+        for clients in &self.options.clients {
             self.measure(workload, self.load(kind, *clients, batch).await?)
                 .await?;
         }
         Ok(())
     }
 
-    async fn measure(&self, workload: &str, load: Load) -> anyhow::Result<()> {
-        let fdatasync = self.begin_row()?;
-        let measured = load.run_for(Duration::from_secs(self.args.seconds)).await?;
-        let figures = self.figures(workload, &load, &measured, fdatasync);
-        figures.print_row(self.args.json, &measured);
-        Ok(())
+    async fn measure(&self, workload: &str, load: Workload) -> anyhow::Result<()> {
+        let fdatasync = self.begin_scenario()?;
+        let measured = load
+            .run_for(Duration::from_secs(self.options.seconds))
+            .await?;
+        let report = self.report(workload, &load, &measured, fdatasync);
+        report.print_row(self.options.json, &measured)
     }
 
-    /// Measures creates while the leader cuts snapshots one after another. Each snapshot has the same large set of
-    /// tasks.
+    /// Measures creates while the leader takes back-to-back snapshots of a large backlog.
     async fn snapshot(&self) -> anyhow::Result<()> {
         let Some(store) = &self.store else {
             return Ok(());
         };
-        let fdatasync = self.begin_row()?;
+        let fdatasync = self.begin_scenario()?;
         let load = self.load(Kind::Create, BACKGROUND_CLIENTS, 1).await?;
-        let held = Load {
+        let held = Workload {
             queue: format!("held-{}", Uuid::new_v4().simple()),
             payload_bytes: SNAPSHOT_PAYLOAD_BYTES,
             ..load.clone()
         };
         held.fill(SNAPSHOT_TASKS).await?;
-        let (mut measured, cuts) = self.creates_during_cuts(store, &load).await?;
+        let (mut measured, spans) = self.creates_during_snapshots(store, &load).await?;
         // Only creates during a snapshot count here.
-        measured.latency_us = during(&measured, &cuts)?;
-        let mut figures = self.figures("snapshot", &load, &measured, fdatasync);
-        figures.add("snapshots", cuts.len());
-        figures.print_row(self.args.json, &measured);
-        Ok(())
+        measured.latency_us = during(&measured, &spans)?;
+        let mut report = self.report("snapshot", &load, &measured, fdatasync);
+        report.add("snapshots", spans.len());
+        report.print_row(self.options.json, &measured)
     }
 
-    /// Lets the leader cut snapshots one after another while tasks are created. Also returns when each cut began
-    /// and ended.
-    async fn creates_during_cuts(
+    /// Creates tasks during back-to-back snapshots. Also returns the time span of each snapshot.
+    async fn creates_during_snapshots(
         &self,
-        store: &LocalStore,
-        load: &Load,
+        store: &LocalCluster,
+        load: &Workload,
     ) -> anyhow::Result<(Measured, Vec<Span>)> {
-        let until = Instant::now() + WARM + Duration::from_secs(self.args.seconds);
-        let cutting = async {
-            let mut cuts = Vec::new();
+        let until = Instant::now() + WARM_UP + Duration::from_secs(self.options.seconds);
+        let snapshots = async {
+            let mut spans = Vec::new();
             while Instant::now() < until {
                 let from = Instant::now();
                 store.snapshot_leader().await?;
-                cuts.push((from, Instant::now()));
+                spans.push((from, Instant::now()));
             }
-            Ok(cuts)
+            Ok(spans)
         };
-        let (measured, cuts, _) = load.run_around(WARM, cutting).await?;
-        Ok((measured, cuts))
+        let (measured, spans, _) = load.run_around(WARM_UP, snapshots).await?;
+        Ok((measured, spans))
     }
 
     async fn leader_kill(&mut self) -> anyhow::Result<()> {
-        let fdatasync = self.begin_row()?;
+        let fdatasync = self.begin_scenario()?;
         let load = self.load(Kind::Create, BACKGROUND_CLIENTS, 1).await?;
         let Some(store) = &mut self.store else {
             return Ok(());
@@ -225,35 +245,40 @@ impl Suite {
             Ok(killed)
         };
         let (measured, killed, from) = load.run_around(before, kill).await?;
-        store.start_again(killed).await?;
-        let mut figures = self.figures("leader-kill", &load, &measured, fdatasync);
+        store.restart(killed).await?;
+        let mut report = self.report("leader-kill", &load, &measured, fdatasync);
         // The longest time without an acknowledged create.
         let gap = measured.longest_gap(from);
-        figures.add("write_gap_ms", gap.as_secs_f64() * 1_000.0);
-        figures.print_row(self.args.json, &measured);
-        Ok(())
+        report.add("write_gap_ms", gap.as_secs_f64() * 1_000.0);
+        report.print_row(self.options.json, &measured)
     }
 
-    fn figures(&self, workload: &str, load: &Load, measured: &Measured, fdatasync: f64) -> Figures {
-        let (args, store) = (&self.args, self.store.as_ref());
-        let members = store.map_or(args.store.endpoints.len(), LocalStore::members);
-        let resident_bytes_max = store.map_or(0, LocalStore::resident_bytes_max);
-        let mut figures = Figures::of(workload);
-        figures.add("protocol", self.protocol);
-        figures.add("members", members);
-        figures.add("clients", load.clients);
-        figures.add("batch", load.batch);
-        figures.add("payload_bytes", args.payload_bytes);
-        figures.add("cycles_per_second", measured.per_second());
-        figures.add("create_p50_ms", ms(&measured.latency_us, 50.0));
-        figures.add("create_p99_ms", ms(&measured.latency_us, 99.0));
-        figures.add("errors", measured.errors);
-        // The processor time is that of all members together; 0 if the store was not started here.
-        figures.add("processor_ms_per_1000", measured.processor_ms_per_1000());
-        figures.add("fdatasync_per_second", fdatasync);
-        // The most that one member held during the row; 0 if the store was not started here.
-        figures.add("resident_bytes_max", resident_bytes_max);
-        figures
+    fn report(
+        &self,
+        workload: &str,
+        load: &Workload,
+        measured: &Measured,
+        fdatasync: f64,
+    ) -> Report {
+        let (options, store) = (&self.options, self.store.as_ref());
+        let members = store.map_or(load.endpoints[0].addresses.len(), LocalCluster::members);
+        let resident_bytes_max = store.map_or(0, LocalCluster::resident_bytes_max);
+        let mut report = Report::new(workload, self.print);
+        report.add("protocol", self.protocol);
+        report.add("members", members);
+        report.add("clients", load.clients);
+        report.add("batch", load.batch);
+        report.add("payload_bytes", options.payload_bytes);
+        report.add("cycles_per_second", measured.per_second());
+        report.add("create_p50_ms", ms(&measured.latency_us, 50.0));
+        report.add("create_p99_ms", ms(&measured.latency_us, 99.0));
+        report.add("errors", measured.errors);
+        // Total for all members; 0 for an existing store.
+        report.add("processor_ms_per_1000", measured.cpu_ms_per_1000());
+        report.add("fdatasync_per_second", fdatasync);
+        // Peak of any member; 0 for an existing store.
+        report.add("resident_bytes_max", resident_bytes_max);
+        report
     }
 }
 

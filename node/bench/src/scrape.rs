@@ -1,29 +1,29 @@
-//! Reads the metrics on the members' health ports while something else runs.
+//! Scrapes the members' Prometheus metrics.
 
 use std::pin::pin;
 use std::time::Duration;
 
 use anyhow::Context;
 
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const SCRAPE_INTERVAL: Duration = Duration::from_millis(200);
 const HEARTBEATS_MISSED: &str = "taskstore_heartbeats_missed_total";
 
-/// Runs `work`. Also returns the largest value of a gauge that the member has shown meanwhile.
+/// Runs `work`, and also returns the maximum of a gauge during it.
 pub async fn gauge_during<T>(
     address: &str,
     name: &str,
     work: impl Future<Output = anyhow::Result<T>>,
 ) -> anyhow::Result<(T, u64)> {
     let mut work = pin!(work);
-    let mut most = 0;
+    let mut max = 0;
     loop {
-        let look = async {
-            tokio::time::sleep(LOOK_EVERY).await;
+        let scrape = async {
+            tokio::time::sleep(SCRAPE_INTERVAL).await;
             gauge(&metrics(address).await?, name)
         };
         tokio::select! {
-            done = &mut work => return Ok((done?, most)),
-            seen = look => most = most.max(seen?),
+            done = &mut work => return Ok((done?, max)),
+            seen = scrape => max = max.max(seen?),
         }
     }
 }
@@ -39,8 +39,8 @@ pub async fn heartbeats_missed(addresses: &[String]) -> anyhow::Result<u64> {
 
 async fn metrics(address: &str) -> reqwest::Result<String> {
     let client = reqwest::Client::builder().no_proxy().build()?;
-    let answer = client.get(format!("http://{address}/metrics")).send();
-    answer.await?.error_for_status()?.text().await
+    let response = client.get(format!("http://{address}/metrics")).send();
+    response.await?.error_for_status()?.text().await
 }
 
 fn gauge(text: &str, name: &str) -> anyhow::Result<u64> {
@@ -55,12 +55,12 @@ mod tests {
     use service::metrics::Metrics;
 
     #[test]
-    fn the_gauges_that_are_watched_are_told_by_members() {
+    fn members_export_the_scraped_metrics() {
         let metrics = Metrics::default();
         metrics.gauges.log_unshipped_ms.set(11);
         metrics.heartbeats_missed.inc_by(13);
         let text = metrics.text();
-        let of = |name| gauge(&text, name).expect("it is told");
+        let of = |name| gauge(&text, name).expect("the metric is exported");
         assert_eq!(of("taskstore_log_unshipped_milliseconds"), 11);
         assert_eq!(of(HEARTBEATS_MISSED), 13);
     }

@@ -1,4 +1,4 @@
-//! The load of a row: clients that create, claim and complete tasks of one queue, over gRPC or JSON.
+//! A scenario's workload: clients that create, claim and complete tasks in one queue, over gRPC or HTTP.
 
 use std::cell::Cell;
 use std::fs;
@@ -20,28 +20,26 @@ use super::http::HttpClient;
 pub const NAMESPACE: &str = "bench";
 /// How long a claim waits. Another client may have taken the task that this one has created.
 const CLAIM_WAIT_MS: u64 = 1_000;
-/// Clients that fill a store.
+/// Concurrent clients in `fill`.
 const FILLERS: usize = 4;
-/// Pause before a refused batch is sent again.
-const REFUSED_PAUSE: Duration = Duration::from_millis(50);
-/// The deadline of a batch is long, because a store that cannot keep up answers late.
-const FILL_PATIENCE: Duration = Duration::from_secs(120);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// Long, because an overloaded store responds late.
+const FILL_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Clone)]
-pub struct Load {
+pub struct Workload {
     pub kind: Kind,
     pub protocol: Protocol,
     pub queue: String,
     pub clients: usize,
     pub batch: usize,
     pub payload_bytes: usize,
-    /// Lists of endpoints. The clients use them in turn.
+    /// Assigned to the clients round-robin.
     pub endpoints: Vec<Endpoints>,
-    /// The file with the token that the clients show.
     pub token_file: Option<PathBuf>,
-    /// All clients are tasks of one program that share a `TaskStoreClient`, and with it their connections.
+    /// Whether all clients share one `TaskStoreClient` and its connections.
     pub is_shared: bool,
-    /// The members that were started here.
+    /// PIDs of the local members.
     pub processes: Vec<u32>,
 }
 
@@ -50,15 +48,15 @@ pub enum Kind {
     Create,
     /// Create, claim and complete. The create is timed.
     Cycle,
-    /// Create, then complete the last tasks and claim the next ones together, as workers do. The create is timed.
-    CycleTogether,
-    /// Claim and complete what is there. The claim is timed.
+    /// Like `Cycle`, but pipelines each complete with the next claim.
+    PipelinedCycle,
+    /// Claim and complete existing tasks. The claim is timed.
     Claim,
 }
 
-impl Load {
+impl Workload {
     pub async fn run_for(&self, time: Duration) -> anyhow::Result<Measured> {
-        clients::run_for(self.speakers()?, time, &self.processes).await
+        clients::run_for(self.bench_clients()?, time, &self.processes).await
     }
 
     pub async fn run_around<T>(
@@ -66,36 +64,35 @@ impl Load {
         before: Duration,
         event: impl Future<Output = anyhow::Result<T>>,
     ) -> anyhow::Result<(Measured, T, Instant)> {
-        clients::run_around(self.speakers()?, before, event).await
+        clients::run_around(self.bench_clients()?, before, event).await
     }
 
-    /// Creates tasks that stay pending, in the largest batches that are allowed. Returns how often a batch was sent again,
-    /// because the store was too busy or too full for it, or did not say in time what became of it.
+    /// Creates a backlog in maximum-size batches. Returns the number of retries after overload or timeout.
     pub async fn fill(&self, tasks: usize) -> anyhow::Result<u64> {
         let payload = self.payload();
         let batch = (BATCH_BYTES_MAX / self.payload_bytes.max(1)).clamp(1, BATCH_ITEMS_MAX);
-        let (left, refused) = (&Cell::new(tasks), &Cell::new(0));
-        // With its id each task is there once, however often the batch is sent.
+        let (left, retries) = (&Cell::new(tasks), &Cell::new(0));
+        // Ids make the retries idempotent.
         let task = |_| v1::NewTask {
             id: Uuid::now_v7().to_string(),
             payload: payload.clone(),
             ..Default::default()
         };
         let fill = |mut queue: Queue| async move {
-            queue.client = queue.client.with_deadline(FILL_PATIENCE);
+            queue.client = queue.client.with_deadline(FILL_TIMEOUT);
             while left.get() > 0 {
                 let count = batch.min(left.get());
                 left.set(left.get() - count);
                 let tasks: Vec<_> = (0..count).map(task).collect();
                 while let Err(error) = queue.create(tasks.clone()).await {
-                    let may_repeat = error.downcast_ref().is_some_and(|error: &CallError| {
+                    let is_retryable = error.downcast_ref().is_some_and(|error: &CallError| {
                         error.code == Code::ResourceExhausted || error.reason() == "OUTCOME_UNKNOWN"
                     });
-                    if !may_repeat {
+                    if !is_retryable {
                         return Err(error);
                     }
-                    refused.set(refused.get() + 1);
-                    tokio::time::sleep(REFUSED_PAUSE).await;
+                    retries.set(retries.get() + 1);
+                    tokio::time::sleep(RETRY_DELAY).await;
                 }
             }
             Ok(())
@@ -103,7 +100,7 @@ impl Load {
         let queues = (0..FILLERS).map(|number| self.queue(number));
         let queues = queues.collect::<anyhow::Result<Vec<_>>>()?;
         try_join_all(queues.into_iter().map(fill)).await?;
-        Ok(refused.get())
+        Ok(retries.get())
     }
 
     fn payload(&self) -> Bytes {
@@ -122,53 +119,53 @@ impl Load {
         })
     }
 
-    fn speakers(&self) -> anyhow::Result<Vec<Speaker>> {
+    fn bench_clients(&self) -> anyhow::Result<Vec<BenchClient>> {
         let (shared, payload) = (self.queue(0)?, self.payload());
-        let speaker = |number: usize| {
+        let client = |number: usize| {
             let endpoints = &self.endpoints[number % self.endpoints.len()];
-            Ok(Speaker {
+            Ok(BenchClient {
                 kind: self.kind,
                 batch: self.batch,
                 payload: payload.clone(),
                 held: Vec::new(),
-                wire: match self.protocol {
-                    Protocol::Grpc if self.is_shared => Wire::Grpc(shared.clone()),
-                    Protocol::Grpc => Wire::Grpc(self.queue(number)?),
+                transport: match self.protocol {
+                    Protocol::Grpc if self.is_shared => Transport::Grpc(shared.clone()),
+                    Protocol::Grpc => Transport::Grpc(self.queue(number)?),
                     Protocol::Http => {
                         let token = self.token_file.as_ref().map(fs::read_to_string);
                         let (queue, token) = (&self.queue, token.transpose()?);
                         let client = HttpClient::new(endpoints, queue, &payload, token)?;
-                        Wire::Http(Box::new(client))
+                        Transport::Http(Box::new(client))
                     }
                 },
             })
         };
-        (0..self.clients).map(speaker).collect()
+        (0..self.clients).map(client).collect()
     }
 }
 
-struct Speaker {
+struct BenchClient {
     kind: Kind,
     batch: usize,
     payload: Bytes,
     /// Tasks that the last step has claimed and the next one completes.
     held: Vec<v1::ClaimedTask>,
-    wire: Wire,
+    transport: Transport,
 }
 
-enum Wire {
+enum Transport {
     Grpc(Queue),
     Http(Box<HttpClient>),
 }
 
-impl Client for Speaker {
+impl Client for BenchClient {
     async fn step(&mut self) -> anyhow::Result<Step> {
         let begin = Instant::now();
         if self.kind != Kind::Claim {
             self.create().await?;
         }
         let created = begin.elapsed();
-        let wanted = v1::ClaimRequest {
+        let request = v1::ClaimRequest {
             tasks_max: self.batch as u32,
             wait_ms: CLAIM_WAIT_MS,
             ..Default::default()
@@ -178,20 +175,20 @@ impl Client for Speaker {
             Kind::Claim => begin.elapsed(),
             _ => created,
         };
-        let (took, tasks) = match (self.kind, &self.wire) {
+        let (took, tasks) = match (self.kind, &self.transport) {
             (Kind::Create, _) => (created, self.batch as u64),
-            (Kind::CycleTogether, Wire::Grpc(queue)) => {
+            (Kind::PipelinedCycle, Transport::Grpc(queue)) => {
                 let completed = complete(queue, std::mem::take(&mut self.held));
-                let (tasks, claimed) = try_join(completed, queue.claim(wanted)).await?;
+                let (tasks, claimed) = try_join(completed, queue.claim(request)).await?;
                 self.held = claimed;
                 (created, tasks)
             }
-            (_, Wire::Grpc(queue)) => {
-                let claimed = queue.claim(wanted).await?;
+            (_, Transport::Grpc(queue)) => {
+                let claimed = queue.claim(request).await?;
                 (timed(), complete(queue, claimed).await?)
             }
-            (_, Wire::Http(client)) => {
-                let claimed = client.claim(&wanted).await?;
+            (_, Transport::Http(client)) => {
+                let claimed = client.claim(&request).await?;
                 (timed(), client.complete(&claimed).await?)
             }
         };
@@ -199,15 +196,15 @@ impl Client for Speaker {
     }
 }
 
-impl Speaker {
+impl BenchClient {
     async fn create(&self) -> anyhow::Result<()> {
         let task = || v1::NewTask {
             payload: self.payload.clone(),
             ..Default::default()
         };
-        match &self.wire {
-            Wire::Grpc(queue) => queue.create(vec![task(); self.batch]).await,
-            Wire::Http(client) => client.create(self.batch).await,
+        match &self.transport {
+            Transport::Grpc(queue) => queue.create(vec![task(); self.batch]).await,
+            Transport::Http(client) => client.create(self.batch).await,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Clients that send their next request as soon as the last one is answered, and what they measure.
+//! Closed-loop clients, which send a request as soon as the previous one returns, and their measurements.
 
 use std::time::{Duration, Instant};
 
@@ -7,39 +7,35 @@ use hdrhistogram::Histogram;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// How long the clients work before their steps count.
 const WARM_UP: Duration = Duration::from_secs(1);
-/// Pause after a failed step.
-const ERROR_PAUSE: Duration = Duration::from_millis(50);
-/// Longest latency that is recorded, in microseconds: two minutes.
+const ERROR_BACKOFF: Duration = Duration::from_millis(50);
+/// Two minutes.
 const LATENCY_US_MAX: u64 = 120_000_000;
 
-/// A client that repeats one step, at the same time as many others.
+/// A client that repeats one step, concurrently with others.
 pub trait Client: Send + 'static {
     fn step(&mut self) -> impl Future<Output = Result<Step>> + Send;
 }
 
-/// The result of one step.
 pub struct Step {
     pub tasks: u64,
     /// Duration of the call that is measured.
     pub took: Duration,
 }
 
-/// The figures of all clients.
+/// The measurements of all clients.
 pub struct Measured {
-    /// Tasks of all steps.
     pub tasks: u64,
     pub elapsed: Duration,
-    /// Processor time that the servers used meanwhile.
-    pub processor: Duration,
+    /// CPU time of the servers.
+    pub cpu: Duration,
     pub latency_us: Histogram<u64>,
     pub errors: u64,
-    /// The first error, for people.
+    /// The first error.
     pub error: Option<String>,
     /// When each step ended, and how long its call took.
     pub steps: Vec<(Instant, Duration)>,
-    /// When the clients were told to stop.
+    /// When the measurement ended.
     pub ended: Instant,
 }
 
@@ -48,7 +44,7 @@ impl Measured {
         Measured {
             tasks: 0,
             elapsed: Duration::ZERO,
-            processor: Duration::ZERO,
+            cpu: Duration::ZERO,
             latency_us: latencies_us(),
             errors: 0,
             error: None,
@@ -71,15 +67,14 @@ impl Measured {
         self.tasks as f64 / self.elapsed.as_secs_f64()
     }
 
-    /// Returns the processor time of the servers for 1,000 tasks, in milliseconds.
-    pub fn processor_ms_per_1000(&self) -> f64 {
+    /// Returns the servers' CPU time per 1,000 tasks.
+    pub fn cpu_ms_per_1000(&self) -> f64 {
         match self.tasks {
             0 => 0.0,
-            tasks => self.processor.as_secs_f64() * 1e6 / tasks as f64,
+            tasks => self.cpu.as_secs_f64() * 1e6 / tasks as f64,
         }
     }
 
-    /// Returns the steps per second between two moments.
     pub fn steps_per_second(&self, from: Instant, to: Instant) -> f64 {
         let times = self.steps.iter().map(|(at, _)| *at);
         let counted = times.filter(|at| (from..to).contains(at)).count();
@@ -93,7 +88,6 @@ impl Measured {
     }
 }
 
-/// Returns an empty histogram of latencies in microseconds.
 pub fn latencies_us() -> Histogram<u64> {
     Histogram::new_with_max(LATENCY_US_MAX, 3).expect("the bounds are in order")
 }
@@ -108,13 +102,12 @@ fn longest_gap(from: Instant, mut steps: Vec<Instant>, ended: Instant) -> Durati
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
-    Warm,
-    Counts,
-    Over,
+    WarmUp,
+    Measuring,
+    Done,
 }
 
-/// Lets the clients work for `time`, after a second that does not count. `servers` are the processes whose processor
-/// time is measured.
+/// Runs the clients for `time`, after a warm-up. `servers` are the PIDs whose CPU time is measured.
 pub async fn run_for(
     clients: Vec<impl Client>,
     time: Duration,
@@ -124,11 +117,11 @@ pub async fn run_for(
         tokio::time::sleep(time).await;
         Ok(())
     };
-    Ok(run_during(clients, Phase::Warm, servers, wait).await?.0)
+    Ok(run_during(clients, Phase::WarmUp, servers, wait).await?.0)
 }
 
-/// Lets the clients work for `before` and while `event` runs; all of it counts. Also returns the event's result and when
-/// the event began.
+/// Runs the clients for `before` and then during `event`, without a warm-up. Also returns the event's result and start
+/// time.
 pub async fn run_around<T>(
     clients: Vec<impl Client>,
     before: Duration,
@@ -138,11 +131,11 @@ pub async fn run_around<T>(
         tokio::time::sleep(before).await;
         Ok((Instant::now(), event.await?))
     };
-    let (measured, (from, happened)) = run_during(clients, Phase::Counts, &[], later).await?;
-    Ok((measured, happened, from))
+    let (measured, (from, result)) = run_during(clients, Phase::Measuring, &[], later).await?;
+    Ok((measured, result, from))
 }
 
-/// Starts the clients in the `first` phase, and counts their steps while `event` runs.
+/// Starts the clients in the `first` phase and measures them during `event`.
 async fn run_during<T>(
     clients: Vec<impl Client>,
     first: Phase,
@@ -152,56 +145,57 @@ async fn run_during<T>(
     let phase = watch::Sender::new(first);
     let start = |client| run(client, phase.subscribe());
     let mut running: JoinSet<_> = clients.into_iter().map(start).collect();
-    if first == Phase::Warm {
+    if first == Phase::WarmUp {
         tokio::time::sleep(WARM_UP).await;
-        phase.send_replace(Phase::Counts);
+        phase.send_replace(Phase::Measuring);
     }
-    let (begin, used) = (Instant::now(), processor_time(servers));
-    let happened = event.await?;
-    phase.send_replace(Phase::Over);
+    let (begin, used) = (Instant::now(), cpu_time(servers));
+    let result = event.await?;
+    phase.send_replace(Phase::Done);
     let mut all = Measured::new();
     all.elapsed = all.ended - begin;
-    all.processor = processor_time(servers) - used;
+    all.cpu = cpu_time(servers) - used;
     while let Some(one) = running.join_next().await {
         all.add(one?);
     }
-    Ok((all, happened))
+    Ok((all, result))
 }
 
 async fn run(mut client: impl Client, phase: watch::Receiver<Phase>) -> Measured {
-    let mut seen = Measured::new();
-    while *phase.borrow() != Phase::Over {
+    let mut measured = Measured::new();
+    while *phase.borrow() != Phase::Done {
         let step = client.step().await;
         if step.is_err() {
-            // Without a pause, refused clients would take processor time from the servers.
-            tokio::time::sleep(ERROR_PAUSE).await;
+            // Otherwise rejected clients would spin and take CPU from the servers.
+            tokio::time::sleep(ERROR_BACKOFF).await;
         }
-        // A step counts if it ends in time. The step that the start cuts in two makes up for the one that the end
-        // cuts in two.
-        if *phase.borrow() != Phase::Counts {
+        // A step counts if it ends during the measurement. The partial steps at both ends cancel out.
+        if *phase.borrow() != Phase::Measuring {
             continue;
         }
         match step {
             Ok(Step { tasks, took }) => {
-                seen.tasks += tasks;
-                seen.latency_us.saturating_record(took.as_micros() as u64);
-                seen.steps.push((Instant::now(), took));
+                measured.tasks += tasks;
+                measured
+                    .latency_us
+                    .saturating_record(took.as_micros() as u64);
+                measured.steps.push((Instant::now(), took));
             }
             Err(error) => {
-                seen.errors += 1;
-                seen.error.get_or_insert_with(|| format!("{error:#}"));
+                measured.errors += 1;
+                measured.error.get_or_insert_with(|| format!("{error:#}"));
             }
         }
     }
-    seen
+    measured
 }
 
-/// Returns the processor time that these processes have used so far, the kernel's on their behalf included.
-fn processor_time(processes: &[u32]) -> Duration {
-    const TICKS_A_SECOND: u64 = 100;
+/// Returns the user and system CPU time of these processes.
+fn cpu_time(processes: &[u32]) -> Duration {
+    const TICKS_PER_SECOND: u64 = 100;
     let ticks = |pid: &u32| {
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-        // The second field is the program's name in brackets; the 14th and 15th are the times.
+        // The second field is the process name in parentheses. Fields 14 and 15 are the times.
         let fields = stat.rsplit(')').next().unwrap_or_default();
         let times = fields.split_whitespace().skip(11).take(2);
         times
@@ -209,7 +203,7 @@ fn processor_time(processes: &[u32]) -> Duration {
             .sum::<u64>()
     };
     let ticks: u64 = processes.iter().map(ticks).sum();
-    Duration::from_millis(ticks * 1_000 / TICKS_A_SECOND)
+    Duration::from_millis(ticks * 1_000 / TICKS_PER_SECOND)
 }
 
 #[cfg(test)]
@@ -217,7 +211,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_store_that_never_comes_back_has_its_gap_until_the_end() {
+    fn an_open_gap_counts_until_the_end() {
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
         let steps = || [5, 400, 990].map(at).to_vec();

@@ -1,4 +1,4 @@
-//! The tasks and results that a store has acknowledged. A store that loses or repeats any of them has failed.
+//! Records what a store has acknowledged, to detect lost tasks and duplicate completions.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -33,7 +33,7 @@ pub struct Progress {
     /// Producers that may still create tasks.
     pub producers: usize,
     pub created: usize,
-    /// Tasks whose result was accepted. For a moment there may be more of them than of created ones.
+    /// Tasks with an accepted result. May briefly exceed `created`.
     pub completed: usize,
 }
 
@@ -42,7 +42,7 @@ pub struct Seen {
     pub created: BTreeMap<String, Timestamp>,
     /// The lease tokens under which results of each task were accepted, and when.
     pub completed: BTreeMap<String, BTreeMap<u64, Timestamp>>,
-    /// Results that were refused, because another worker had the task by then.
+    /// Results rejected because the lease was lost.
     pub leases_lost: u64,
     latencies_us: [Histogram<u64>; Call::ALL.len()],
     last_write: Instant,
@@ -71,12 +71,11 @@ impl Ledger {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records that a call that started at `began` is answered now.
-    pub(crate) fn answered(&self, call: Call, began: Instant) {
+    pub(crate) fn record_latency(&self, call: Call, began: Instant) {
         let now = Instant::now();
         let mut seen = self.seen();
         seen.latencies_us[call as usize].saturating_record((now - began).as_micros() as u64);
-        // A claim may just wait for tasks. Only the other calls are certainly writes.
+        // A claim may be a long poll, so only the other calls prove that a write was committed.
         if call != Call::Claim {
             seen.longest_gap = seen.longest_gap.max(now - seen.last_write);
             seen.last_write = now;
@@ -108,15 +107,14 @@ impl Ledger {
             .send_modify(|progress| progress.completed += first);
     }
 
-    /// Returns the longest time between two acknowledged writes since the last call of this function. A gap that is not
-    /// over yet counts up to now.
+    /// Returns and resets the longest gap between acknowledged writes, including one that is still open.
     pub fn take_gap(&self) -> Duration {
         let mut seen = self.seen();
         let open = seen.last_write.elapsed();
         std::mem::take(&mut seen.longest_gap).max(open)
     }
 
-    /// Returns how long these calls took since the last call of this function, in microseconds, retries included.
+    /// Returns and resets the latencies of a call, including retries.
     pub fn take_latencies_us(&self, call: Call) -> Histogram<u64> {
         std::mem::replace(&mut self.seen().latencies_us[call as usize], latencies_us())
     }
@@ -127,7 +125,7 @@ impl Seen {
         &self.latencies_us[call as usize]
     }
 
-    /// Returns the tasks of which more than one result was accepted.
+    /// Returns the tasks with more than one accepted result.
     pub fn completed_twice(&self) -> impl Iterator<Item = &String> {
         let all = self.completed.iter();
         all.filter(|(_, tokens)| tokens.len() > 1).map(|(id, _)| id)

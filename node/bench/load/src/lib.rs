@@ -1,8 +1,8 @@
-//! Puts load on a store, for `taskstore bench`, the stories, the demo and the comparison with Redis.
+//! The load generator behind the benchmarks, the e2e tests and the demo.
 //!
-//! - `clients`: measures clients that send their next request as soon as the last one is answered.
-//! - `work`: producers and workers that go on through failures, with a `ledger` of what the store has acknowledged.
-//! - `queue`: the calls that all of them make.
+//! - `clients`: runs closed-loop clients and measures throughput and latency.
+//! - `work`: producers and workers that keep going through failures, with a `ledger` of acknowledged writes.
+//! - `queue`: the API calls that both use.
 
 pub mod clients;
 pub mod ledger;

@@ -1,4 +1,4 @@
-//! A queue and a client of it: creates, claims, completes and reads tasks.
+//! A client for one queue.
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
@@ -13,17 +13,17 @@ pub struct Queue {
     pub name: String,
 }
 
-/// An attempt to complete a task that is answered.
+/// The outcome of completing one task.
 #[derive(Debug)]
 pub struct Attempt {
     pub id: String,
     pub lease_token: u64,
-    /// False if another worker had the task by then.
+    /// False if the lease was lost.
     pub is_accepted: bool,
 }
 
 impl Queue {
-    /// Creates tasks: a single one with a call of its own, more as a batch.
+    /// Uses the batch call only for more than one task.
     pub async fn create(&self, mut tasks: Vec<v1::NewTask>) -> Result<()> {
         let (namespace, queue) = (self.namespace.clone(), self.name.clone());
         if tasks.len() == 1 {
@@ -41,23 +41,23 @@ impl Queue {
             queue,
             tasks,
         };
-        let answer = self.client.create_batch(request).await.context("create")?;
-        let results = answer.results;
+        let response = self.client.create_batch(request).await.context("create")?;
+        let results = response.results;
         ensure!(
             results.len() == count,
-            "{count} creates got {} answers",
+            "{count} creates got {} results",
             results.len()
         );
         for item in results {
             match item.result {
                 Some(v1::create_result::Result::Created(_)) => {}
-                other => bail!("a task was refused: {other:?}"),
+                other => bail!("a task was rejected: {other:?}"),
             }
         }
         Ok(())
     }
 
-    /// Claims tasks of this queue as the request says.
+    /// Fills in the request's namespace and queue.
     pub async fn claim(&self, request: v1::ClaimRequest) -> Result<Vec<v1::ClaimedTask>> {
         let request = v1::ClaimRequest {
             namespace: self.namespace.clone(),
@@ -67,7 +67,7 @@ impl Queue {
         Ok(self.client.claim(request).await.context("claim")?.tasks)
     }
 
-    /// Completes claimed tasks: a single one with a call of its own, more as a batch.
+    /// Uses the batch call only for more than one task.
     pub async fn complete(
         &self,
         claimed: Vec<v1::ClaimedTask>,
@@ -96,7 +96,7 @@ impl Queue {
         if let [attempt] = &mut attempts[..] {
             match self.client.complete(completes.remove(0)).await {
                 Err(error) if error.reason() == LEASE_LOST => attempt.is_accepted = false,
-                answer => drop(answer.context("complete")?),
+                response => drop(response.context("complete")?),
             }
         } else if !completes.is_empty() {
             self.complete_batch(completes, &mut attempts).await?;
@@ -114,11 +114,11 @@ impl Queue {
         };
         let settles = completes.into_iter().map(settle).collect();
         let request = v1::SettleBatchRequest { settles };
-        let answer = self.client.settle_batch(request).await;
-        let results = answer.context("complete")?.results;
+        let response = self.client.settle_batch(request).await;
+        let results = response.context("complete")?.results;
         ensure!(
             results.len() == attempts.len(),
-            "{} settles got {} answers",
+            "{} settles got {} results",
             attempts.len(),
             results.len()
         );

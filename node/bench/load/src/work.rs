@@ -1,4 +1,4 @@
-//! Producers and workers of one queue, which go on through whatever happens to the store.
+//! Producers and workers for one queue, which keep going through store failures.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,12 +12,11 @@ use tokio::task::JoinSet;
 use crate::ledger::{Call, Ledger};
 use crate::queue::Queue;
 
-/// How long a claim waits for tasks.
 const CLAIM_WAIT_MS: u64 = 1_000;
 
 /// The tasks to create, and their results.
 pub trait Job: Send + Sync + 'static {
-    /// Returns the tasks of the next create. None are left once it returns no task.
+    /// Returns the tasks for the next create, or none when the job is done.
     fn next(&self) -> Vec<v1::NewTask>;
 
     fn result(&self, task: &v1::Task) -> Bytes;
@@ -30,18 +29,18 @@ pub struct Pace {
     /// Pause of a worker after it has completed a claim.
     pub worker_rest: Duration,
     pub claim_tasks: u32,
-    /// Producers wait while more tasks than this are not completed.
+    /// Producers block while this many tasks are unfinished.
     pub backlog: usize,
 }
 
 pub struct Work {
     pub ledger: Arc<Ledger>,
-    ending: watch::Sender<bool>,
-    hands: JoinSet<Result<()>>,
+    stopping: watch::Sender<bool>,
+    tasks: JoinSet<Result<()>>,
 }
 
 impl Work {
-    /// Starts a producer and a worker with each of these queues, which have clients of their own.
+    /// Starts one producer or worker per `Queue`, each with its own client.
     pub fn start(
         job: Arc<dyn Job>,
         pace: Pace,
@@ -49,40 +48,40 @@ impl Work {
         workers: Vec<Queue>,
     ) -> Work {
         let ledger = Arc::new(Ledger::new(producers.len()));
-        let ending = watch::Sender::new(false);
-        let mut hands = JoinSet::new();
+        let stopping = watch::Sender::new(false);
+        let mut tasks = JoinSet::new();
         for queue in producers {
-            let (job, ledger, ending) = (job.clone(), ledger.clone(), ending.subscribe());
-            hands.spawn(produce(job, pace, queue, ledger, ending));
+            let (job, ledger, stopping) = (job.clone(), ledger.clone(), stopping.subscribe());
+            tasks.spawn(produce(job, pace, queue, ledger, stopping));
         }
         for (number, queue) in workers.into_iter().enumerate() {
             let name = format!("worker-{}", number + 1);
-            hands.spawn(work(job.clone(), pace, queue, ledger.clone(), name));
+            tasks.spawn(work(job.clone(), pace, queue, ledger.clone(), name));
         }
         Work {
             ledger,
-            ending,
-            hands,
+            stopping,
+            tasks,
         }
     }
 
     /// Returns once there is nothing left to create and every task is completed.
     pub async fn done(&mut self) -> Result<()> {
-        while let Some(end) = self.hands.join_next().await {
+        while let Some(end) = self.tasks.join_next().await {
             end??;
         }
         Ok(())
     }
 
-    /// Lets the producers stop, and the workers complete what is there.
+    /// Stops the producers and waits until the workers have drained the queue.
     pub async fn finish(&mut self) -> Result<()> {
-        self.ending.send_replace(true);
+        self.stopping.send_replace(true);
         self.done().await
     }
 
-    /// Stops at once.
+    /// Aborts all producers and workers.
     pub async fn stop(&mut self) {
-        self.hands.shutdown().await;
+        self.tasks.shutdown().await;
     }
 }
 
@@ -91,23 +90,23 @@ async fn produce(
     pace: Pace,
     queue: Queue,
     ledger: Arc<Ledger>,
-    mut ending: watch::Receiver<bool>,
+    mut stopping: watch::Receiver<bool>,
 ) -> Result<()> {
     let mut progress = ledger.progress.subscribe();
-    while !*ending.borrow() {
+    while !*stopping.borrow() {
         let tasks = job.next();
         if tasks.is_empty() {
             break;
         }
-        let has_room =
+        let below_backlog =
             progress.wait_for(|now| now.created < now.completed.saturating_add(pace.backlog));
-        drop(has_room.await?);
+        drop(below_backlog.await?);
         let ids = tasks.iter().map(|task| task.id.clone()).collect();
         let began = Instant::now();
         queue.create(tasks).await?;
-        ledger.answered(Call::Create, began);
+        ledger.record_latency(Call::Create, began);
         ledger.created(ids);
-        let _ = tokio::time::timeout(pace.producer_rest, ending.wait_for(|ends| *ends)).await;
+        let _ = tokio::time::timeout(pace.producer_rest, stopping.wait_for(|ends| *ends)).await;
     }
     ledger.progress.send_modify(|now| now.producers -= 1);
     Ok(())
@@ -133,13 +132,13 @@ async fn work(
             claimed = queue.claim(claim) => claimed?,
             _ = progress.wait_for(|now| now.producers == 0 && now.created == now.completed) => return Ok(()),
         };
-        ledger.answered(Call::Claim, began);
+        ledger.record_latency(Call::Claim, began);
         if claimed.is_empty() {
             continue;
         }
         let began = Instant::now();
         let attempts = queue.complete(claimed, |task| job.result(task)).await?;
-        ledger.answered(Call::Complete, began);
+        ledger.record_latency(Call::Complete, began);
         ledger.attempted(attempts);
         tokio::time::sleep(pace.worker_rest).await;
     }

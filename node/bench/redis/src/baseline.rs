@@ -1,153 +1,161 @@
-//! Redis with two replicas, as a queue. It gets the leanest commands there are: a task is moved between two lists.
+//! Redis with two replicas, used as a queue in the cheapest way: a task moves between two lists.
 
-use super::resp::{Answer, Connection};
-use super::{Settings, Turn};
-use crate::process::program;
+use std::net::{Ipv4Addr, TcpListener};
+use std::path::Path;
+use std::process::Stdio;
+use std::time::{Duration, Instant};
+
 use anyhow::{Context, Result, ensure};
 use load::clients::{Client, Step, run_for};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
-use std::path::Path;
-use std::time::{Duration, Instant};
+use redis::aio::MultiplexedConnection;
+use redis::io::tcp::TcpSettings;
+use redis::{AsyncConnectionConfig, Direction, IntoConnectionInfo, Pipeline, pipe};
 use tempfile::TempDir;
-use tokio::process::Child;
+use tokio::process::{Child, Command};
 
-const WAITING: &[u8] = b"waiting";
-const RUNNING: &[u8] = b"running";
-/// Waits for a replica, which makes a majority of three with the primary. The time limit 0 means none.
-const WAIT: &[&[u8]] = &[b"WAIT", b"1", b"0"];
+use super::{Options, Run};
+
+const HOST: &str = "127.0.0.1";
+const WAITING: &str = "waiting";
+const RUNNING: &str = "running";
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 struct Servers {
     processes: Vec<Child>,
-    primary: SocketAddr,
+    primary_port: u16,
     _data: TempDir,
 }
 
 impl Servers {
     async fn start(dir: &Path) -> Result<Servers> {
-        let data = tempfile::Builder::new()
-            .prefix("taskstore-peers-")
-            .tempdir_in(dir)?;
+        let data = TempDir::with_prefix_in("taskstore-bench-redis-", dir)?;
         let mut processes = Vec::new();
-        let mut addresses: Vec<SocketAddr> = Vec::new();
+        let mut ports: Vec<u16> = Vec::new();
         for number in 0..3 {
             let own = data.path().join(number.to_string());
             std::fs::create_dir(&own)?;
             let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?
                 .local_addr()?
                 .port();
-            let mut server = program("redis-server", ["--bind", "127.0.0.1", "--save", ""]);
+            let mut server = Command::new("redis-server");
             server
+                .args(["--bind", HOST, "--port", &port.to_string()])
                 .args(["--appendonly", "yes", "--appendfsync", "always"])
-                .args([
-                    "--port",
-                    &port.to_string(),
-                    "--loglevel",
-                    "warning",
-                    "--dir",
-                ])
+                .args(["--save", "", "--loglevel", "warning", "--dir"])
                 .arg(&own);
-            if let Some(primary) = addresses.first() {
-                server.args(["--replicaof", "127.0.0.1", &primary.port().to_string()]);
+            if let Some(primary) = ports.first() {
+                server.args(["--replicaof", HOST, &primary.to_string()]);
             }
-            processes.push(server.stdout(std::process::Stdio::null()).spawn()?);
-            addresses.push((Ipv4Addr::LOCALHOST, port).into());
+            processes.push(server.stdout(Stdio::null()).kill_on_drop(true).spawn()?);
+            ports.push(port);
         }
         let servers = Servers {
             processes,
-            primary: addresses[0],
+            primary_port: ports[0],
             _data: data,
         };
-        servers.ready().await.context("Redis did not start")?;
+        servers.wait_for_replicas().await?;
         Ok(servers)
     }
 
-    /// Returns once both replicas follow.
-    async fn ready(&self) -> Result<()> {
+    async fn wait_for_replicas(&self) -> Result<()> {
         let deadline = Instant::now() + START_TIMEOUT;
+        let mut probe = pipe();
+        probe.set("ready", 1).ignore().cmd("WAIT").arg(2).arg(100);
         loop {
-            if let Ok(mut connection) = Connection::open(self.primary).await {
-                let follow: &[&[u8]] = &[b"WAIT", b"2", b"100"];
-                let set: &[&[u8]] = &[b"SET", b"ready", b"1"];
-                if let Ok([_, Answer::Number(2)]) = connection.call([set, follow]).await {
-                    return Ok(());
-                }
+            if let Ok(mut connection) = self.connect().await
+                && let Ok((2,)) = probe.query_async::<(u32,)>(&mut connection).await
+            {
+                return Ok(());
             }
-            ensure!(Instant::now() < deadline, "no two replicas follow");
+            ensure!(
+                Instant::now() < deadline,
+                "Redis did not start with two replicas"
+            );
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
+
+    /// Overrides two client defaults that would handicap Redis: Nagle's algorithm and a 500 ms response timeout.
+    async fn connect(&self) -> Result<MultiplexedConnection> {
+        let info = (HOST, self.primary_port).into_connection_info()?;
+        let info = info.set_tcp_settings(TcpSettings::default().set_nodelay(true));
+        let config = AsyncConnectionConfig::new().set_response_timeout(None);
+        let client = redis::Client::open(info)?;
+        let connection = client.get_multiplexed_async_connection_with_config(&config);
+        connection.await.context("cannot connect to Redis")
+    }
 }
 
-pub async fn turn(settings: &Settings, clients: usize) -> Result<Turn> {
-    let servers = Servers::start(&settings.dir).await?;
-    let mut own = Vec::new();
+pub async fn run(options: &Options, clients: usize) -> Result<Run> {
+    let servers = Servers::start(&options.dir).await?;
+    let mut workers = Vec::new();
     for number in 0..clients {
         let mut payload = format!("{number:>8}").into_bytes();
-        payload.resize(settings.payload_bytes.max(payload.len()), b'x');
-        let connection = Connection::open(servers.primary).await?;
-        own.push(Worker {
-            connection,
+        payload.resize(options.payload_bytes.max(payload.len()), b'x');
+        workers.push(Worker {
+            connection: servers.connect().await?,
             payload,
-            is_together: settings.together,
+            is_pipelined: options.pipeline,
             held: None,
         });
     }
     let processes: Vec<_> = servers.processes.iter().filter_map(Child::id).collect();
-    let measured = run_for(own, Duration::from_secs(settings.seconds), &processes).await?;
+    let measured = run_for(workers, Duration::from_secs(options.seconds), &processes).await?;
     let error = measured.error.as_deref().unwrap_or("no task was completed");
     ensure!(
         measured.errors == 0 && measured.tasks > 0,
         "Redis failed: {error}"
     );
-    Ok(Turn {
+    Ok(Run {
         cycles_per_second: measured.per_second(),
-        processor_ms_per_1000: measured.processor_ms_per_1000(),
-        errors: 0,
+        cpu_ms_per_1000: measured.cpu_ms_per_1000(),
     })
 }
 
 struct Worker {
-    connection: Connection,
+    connection: MultiplexedConnection,
     payload: Vec<u8>,
-    /// Whether a complete waits for the next claim, and leaves with it.
-    is_together: bool,
-    /// The task of that complete.
+    is_pipelined: bool,
+    /// The task to complete together with the next claim.
     held: Option<Vec<u8>>,
 }
 
 impl Client for Worker {
     /// Creates, claims and completes a task.
     async fn step(&mut self) -> Result<Step> {
+        let connection = &mut self.connection;
         let begin = Instant::now();
-        let create: &[&[u8]] = &[b"LPUSH", WAITING, &self.payload];
-        self.connection.call([create, WAIT]).await?;
+        let mut create = pipe();
+        replicated(create.lpush(WAITING, &self.payload))
+            .exec_async(connection)
+            .await?;
         let took = begin.elapsed();
-        let claim: &[&[u8]] = &[b"LMOVE", WAITING, RUNNING, b"RIGHT", b"LEFT"];
-        let (claimed, tasks) = match self.held.take() {
-            Some(held) => {
-                let commands: [&[&[u8]]; 3] = [&complete(&held), claim, WAIT];
-                let [_, claimed, _] = self.connection.call(commands).await?;
-                (claimed, 1)
-            }
-            None => {
-                let [claimed, _] = self.connection.call([claim, WAIT]).await?;
-                (claimed, 0)
-            }
-        };
-        // Another client may have taken the task that this one has created, and has left its own.
-        let Answer::Bytes(Some(task)) = claimed else {
-            return Ok(Step { tasks, took });
-        };
-        if self.is_together {
-            self.held = Some(task);
-            return Ok(Step { tasks, took });
+
+        let mut claim = pipe();
+        let tasks = u64::from(self.held.is_some());
+        if let Some(held) = self.held.take() {
+            claim.lrem(RUNNING, 1, held).ignore();
         }
-        self.connection.call([&complete(&task), WAIT]).await?;
-        Ok(Step { tasks: 1, took })
+        claim.lmove(WAITING, RUNNING, Direction::Right, Direction::Left);
+        let (claimed,): (Option<Vec<u8>>,) = replicated(&mut claim).query_async(connection).await?;
+        match claimed {
+            Some(task) if !self.is_pipelined => {
+                let mut complete = pipe();
+                replicated(complete.lrem(RUNNING, 1, task))
+                    .exec_async(connection)
+                    .await?;
+                Ok(Step { tasks: 1, took })
+            }
+            held => {
+                self.held = held;
+                Ok(Step { tasks, took })
+            }
+        }
     }
 }
 
-fn complete(task: &[u8]) -> [&[u8]; 4] {
-    [b"LREM", RUNNING, b"1", task]
+/// Waits without a timeout for one replica, which forms a quorum of three with the primary.
+fn replicated(commands: &mut Pipeline) -> &mut Pipeline {
+    commands.cmd("WAIT").arg(1).arg(0).ignore()
 }

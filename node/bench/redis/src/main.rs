@@ -1,136 +1,165 @@
-//! `cargo peers`: the store beside Redis with two replicas, on this machine, in turns.
+//! `cargo bench-redis`: compares TaskStore with Redis and two replicas, in alternating runs on this machine.
 //!
-//! Both keep each change on a majority before they answer. Every client creates, claims and completes tasks one by one
-//! on a connection of its own. Only the ratio is a result: both figures move with the machine.
+//! Both replicate each write to a quorum before they respond. Each client creates, claims and completes one task at a
+//! time on its own connection. Only the ratio is meaningful, because both results depend on the machine.
 
-mod redis;
-mod resp;
-mod rules;
+mod baseline;
+mod rbac;
 
-use crate::host;
-use crate::process::{output, program};
-use crate::programs::{self, Build, NODE};
-use crate::progress::say;
-use anyhow::{Context, Result, ensure};
-use clap::Args;
-use serde::Deserialize;
 use std::path::{Path, PathBuf};
+use std::process::Stdio;
 
-#[derive(Args, Debug)]
-pub struct Settings {
-    /// Numbers of clients, each measured on its own.
+use anyhow::{Context, Result, ensure};
+use clap::Parser;
+use serde::Deserialize;
+use serde_json::Value;
+use tokio::process::Command;
+
+/// Compare TaskStore's throughput with that of Redis with two replicas.
+#[derive(Parser, Debug)]
+#[command(bin_name = "cargo bench-redis")]
+struct Options {
+    /// Numbers of concurrent clients, each measured separately.
     #[arg(long, value_delimiter = ',', default_values_t = [1, 16, 64, 256])]
-    pub clients: Vec<usize>,
-    /// Rounds for each number of clients. The median of each side counts.
+    clients: Vec<usize>,
+    /// Runs per system and number of clients. The median is reported.
     #[arg(long, default_value_t = 3)]
-    pub rounds: usize,
-    /// Duration of one side's turn, in seconds.
+    rounds: usize,
+    /// Duration of each run, in seconds.
     #[arg(long, default_value_t = 5)]
-    pub seconds: u64,
+    seconds: u64,
+    /// Payload size of each task.
     #[arg(long, default_value_t = 1_024)]
-    pub payload_bytes: usize,
-    /// Folder for the data of both. It must be on a disk, not in memory.
+    payload_bytes: usize,
+    /// Data directory for both systems. Must be on a disk, not tmpfs.
     #[arg(long, default_value = "/var/tmp")]
-    pub dir: PathBuf,
-    /// A `taskstore` to measure instead of this checkout's. A second one is measured in turn with the first.
-    #[arg(long)]
-    pub program: Vec<PathBuf>,
-    /// Compares the store without and with rules of who may do what instead, in ten turns.
-    #[arg(long, conflicts_with = "rounds")]
-    pub rules: bool,
-    /// Lets the clients of both send each complete together with the next claim, as workers do.
-    #[arg(long)]
-    pub together: bool,
-    /// Passed on to `taskstore bench`, such as --with=--shared-client.
+    dir: PathBuf,
+    /// A `taskstore` binary to measure instead of building this checkout. Repeat it to compare several.
+    #[arg(long, alias = "program")]
+    binary: Vec<PathBuf>,
+    /// Compare TaskStore with and without authorization instead, in ten runs.
+    #[arg(long, alias = "rules", conflicts_with = "rounds")]
+    rbac: bool,
+    /// Pipeline each complete with the next claim in both systems, as workers do.
+    #[arg(long, alias = "together")]
+    pipeline: bool,
+    /// Extra argument for `taskstore bench`, such as --with=--shared-client.
     #[arg(long, allow_hyphen_values = true)]
-    pub with: Vec<String>,
+    with: Vec<String>,
 }
 
-/// The figures of one turn, of the store or of Redis.
+/// The result of one run of either system.
 #[derive(Clone, Copy, Debug, Deserialize)]
-pub struct Turn {
-    pub cycles_per_second: f64,
-    /// Processor time of all servers for 1,000 cycles, in milliseconds.
-    pub processor_ms_per_1000: f64,
-    errors: u64,
+struct Run {
+    cycles_per_second: f64,
+    /// CPU time of all servers per 1,000 cycles.
+    #[serde(rename = "processor_ms_per_1000")]
+    cpu_ms_per_1000: f64,
 }
 
-pub async fn main(settings: &Settings) -> Result<()> {
-    ensure!(settings.rounds > 0, "--rounds must be above 0");
-    let programs = match settings.program.is_empty() {
-        true => vec![
-            programs::compile_as(Build::Image, &[NODE])
-                .await?
-                .join(NODE),
-        ],
-        false => settings.program.clone(),
-    };
-    if settings.rules {
-        return rules::compare(&programs[0], settings).await;
+#[tokio::main]
+async fn main() -> Result<()> {
+    let options = &Options::parse();
+    ensure!(options.rounds > 0, "--rounds must be greater than 0");
+    if !options.rbac {
+        let version = output(Command::new("redis-server").arg("--version")).await;
+        version
+            .context("redis-server is required; on Debian, run `apt-get install redis-server`")?;
     }
-    host::bring(&[("redis-server", "redis-server")]).await?;
+    let binaries = match options.binary.is_empty() {
+        true => vec![build_taskstore().await?],
+        false => options.binary.clone(),
+    };
+    if options.rbac {
+        return rbac::compare(&binaries[0], options).await;
+    }
     println!(
         "{:>7}  {:<32} {:>9} {:>8} {:>14}",
         "clients", "", "cycles/s", "ratio", "CPU ms/1,000"
     );
-    for clients in &settings.clients {
-        let mut peer = Vec::new();
-        let mut own = vec![Vec::new(); programs.len()];
-        for _ in 0..settings.rounds {
-            peer.push(redis::turn(settings, *clients).await?);
-            for (program, turns) in programs.iter().zip(&mut own) {
-                turns.push(taskstore(program, settings, *clients, &[]).await?);
+    for clients in &options.clients {
+        let mut redis = Vec::new();
+        let mut own = vec![Vec::new(); binaries.len()];
+        for _ in 0..options.rounds {
+            redis.push(baseline::run(options, *clients).await?);
+            for (binary, runs) in binaries.iter().zip(&mut own) {
+                runs.push(taskstore(binary, options, *clients, &[]).await?);
             }
         }
-        let peer = median(&peer);
-        row(*clients, "Redis, 2 replicas", peer, peer);
-        for (program, turns) in programs.iter().zip(&own) {
-            let name = match programs.len() {
+        let redis = median(&redis);
+        print_row(*clients, "Redis, 2 replicas", redis, redis);
+        for (binary, runs) in binaries.iter().zip(&own) {
+            let name = match binaries.len() {
                 1 => "TaskStore, three members".to_owned(),
-                _ => program.display().to_string(),
+                _ => binary.display().to_string(),
             };
-            row(*clients, &name, median(turns), peer);
+            print_row(*clients, &name, median(runs), redis);
         }
     }
     Ok(())
 }
 
-fn row(clients: usize, name: &str, turn: Turn, peer: Turn) {
-    let ratio = turn.cycles_per_second / peer.cycles_per_second;
+fn print_row(clients: usize, name: &str, run: Run, baseline: Run) {
+    let ratio = run.cycles_per_second / baseline.cycles_per_second;
     let name = &name[name.ceil_char_boundary(name.len().saturating_sub(32))..];
     println!(
         "{clients:>7}  {name:<32} {:>9.0} {ratio:>8.2} {:>14.0}",
-        turn.cycles_per_second, turn.processor_ms_per_1000
+        run.cycles_per_second, run.cpu_ms_per_1000
     );
 }
 
-/// The turn with the median speed.
-fn median(turns: &[Turn]) -> Turn {
-    let mut turns = turns.to_vec();
-    turns.sort_by(|a, b| a.cycles_per_second.total_cmp(&b.cycles_per_second));
-    turns[turns.len() / 2]
+/// Returns the run with the median throughput.
+fn median(runs: &[Run]) -> Run {
+    let mut runs = runs.to_vec();
+    runs.sort_by(|a, b| a.cycles_per_second.total_cmp(&b.cycles_per_second));
+    runs[runs.len() / 2]
 }
 
-async fn taskstore(
-    store: &Path,
-    settings: &Settings,
-    clients: usize,
-    more: &[&str],
-) -> Result<Turn> {
-    let mut bench = program(store, ["bench", "--json", "--rows=cycle"]);
+async fn taskstore(binary: &Path, options: &Options, clients: usize, more: &[&str]) -> Result<Run> {
+    let mut bench = Command::new(binary);
+    // `--rows`, `--together` and `--rules` are the spellings that every version of `taskstore` accepts.
     bench
+        .args(["bench", "--json", "--rows=cycle"])
         .arg(format!("--clients={clients}"))
-        .arg(format!("--seconds={}", settings.seconds))
-        .arg(format!("--payload-bytes={}", settings.payload_bytes))
+        .arg(format!("--seconds={}", options.seconds))
+        .arg(format!("--payload-bytes={}", options.payload_bytes))
         .arg("--dir")
-        .arg(&settings.dir)
-        .args(settings.together.then_some("--together"))
-        .args(&settings.with)
+        .arg(&options.dir)
+        .args(options.pipeline.then_some("--together"))
+        .args(&options.with)
         .args(more);
     let text = output(&mut bench).await?;
-    let turn: Turn = serde_json::from_str(&text).with_context(|| format!("read {text:?}"))?;
-    if turn.errors > 0 {
-        say(&format!("{} calls failed", turn.errors));
+    serde_json::from_str(&text).with_context(|| format!("cannot parse {text:?}"))
+}
+
+/// Builds this checkout with the profile of the release images, and returns the binary.
+async fn build_taskstore() -> Result<PathBuf> {
+    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    cargo.args([
+        "programs",
+        "--bin=taskstore",
+        "--message-format=json-render-diagnostics",
+    ]);
+    // Inherited package variables would rerun build scripts, and so rebuild their dependents.
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_MANIFEST_") || text.starts_with("CARGO_PKG_") {
+            cargo.env_remove(&name);
+        }
     }
-    Ok(turn)
+    let binary = output(&mut cargo).await?.lines().find_map(|line| {
+        let message: Value = serde_json::from_str(line).ok()?;
+        message["executable"].as_str().map(PathBuf::from)
+    });
+    binary.context("cargo built no binary")
+}
+
+/// Returns the command's stdout. Its stderr is passed through.
+async fn output(command: &mut Command) -> Result<String> {
+    let name = command.as_std().get_program().display().to_string();
+    let child = command.stdout(Stdio::piped()).spawn();
+    let child = child.with_context(|| format!("cannot run {name}"))?;
+    let output = child.wait_with_output().await?;
+    ensure!(output.status.success(), "{name} failed: {}", output.status);
+    Ok(String::from_utf8(output.stdout)?)
 }

@@ -1,62 +1,61 @@
-//! `cargo peers --rules`: what rules of who may do what cost. A store without them and one with them work in turns.
+//! `cargo bench-redis --rbac`: measures the cost of authorization, in alternating runs with and without it.
 
-use super::{Settings, Turn, taskstore};
+use super::{Options, Run, taskstore};
 use anyhow::Result;
 use std::path::Path;
 
-/// The number of turns of both stores together.
-const TURNS: usize = 10;
+/// Total for both configurations.
+const RUNS: usize = 10;
 
-pub async fn compare(program: &Path, settings: &Settings) -> Result<()> {
+pub async fn compare(binary: &Path, options: &Options) -> Result<()> {
     println!(
         "{:>7}  {:<13} {:>9} {:>6} {:>12} {:>14} {:>6} {:>12}",
-        "clients", "", "cycles/s", "ratio", "turns differ", "CPU ms/1,000", "ratio", "turns differ"
+        "clients", "", "cycles/s", "ratio", "spread", "CPU ms/1,000", "ratio", "spread"
     );
-    for clients in &settings.clients {
-        let (mut open, mut ruled) = (Vec::new(), Vec::new());
-        for _ in 0..TURNS / 2 {
-            open.push(taskstore(program, settings, *clients, &[]).await?);
-            ruled.push(taskstore(program, settings, *clients, &["--rules"]).await?);
+    for clients in &options.clients {
+        let (mut open, mut authorized) = (Vec::new(), Vec::new());
+        for _ in 0..RUNS / 2 {
+            open.push(taskstore(binary, options, *clients, &[]).await?);
+            authorized.push(taskstore(binary, options, *clients, &["--rules"]).await?);
         }
-        let of = |turns: &[Turn]| {
+        let of = |runs: &[Run]| {
             [
-                Figure::of(turns, |turn| turn.cycles_per_second),
-                Figure::of(turns, |turn| turn.processor_ms_per_1000),
+                Summary::of(runs, |run| run.cycles_per_second),
+                Summary::of(runs, |run| run.cpu_ms_per_1000),
             ]
         };
-        let [speed, processor] = of(&open);
-        for (name, turns) in [("without rules", &open), ("with rules", &ruled)] {
-            let [own_speed, own_processor] = of(turns);
+        let [speed, cpu] = of(&open);
+        for (name, runs) in [("without RBAC", &open), ("with RBAC", &authorized)] {
+            let [own_speed, own_cpu] = of(runs);
             println!(
                 "{clients:>7}  {name:<13} {:>9.0} {:>6.3} {:>11.1}% {:>14.0} {:>6.3} {:>11.1}%",
                 own_speed.median,
                 own_speed.median / speed.median,
-                own_speed.apart_percent,
-                own_processor.median,
-                own_processor.median / processor.median,
-                own_processor.apart_percent,
+                own_speed.spread_percent,
+                own_cpu.median,
+                own_cpu.median / cpu.median,
+                own_cpu.spread_percent,
             );
         }
     }
     Ok(())
 }
 
-/// The median and the spread of a figure, over the turns with the same settings.
-struct Figure {
+struct Summary {
     median: f64,
-    /// The mean distance of the turns from their median.
-    apart_percent: f64,
+    /// Mean absolute deviation from the median.
+    spread_percent: f64,
 }
 
-impl Figure {
-    fn of(turns: &[Turn], figure: fn(&Turn) -> f64) -> Figure {
-        let mut all: Vec<f64> = turns.iter().map(figure).collect();
+impl Summary {
+    fn of(runs: &[Run], metric: fn(&Run) -> f64) -> Summary {
+        let mut all: Vec<f64> = runs.iter().map(metric).collect();
         all.sort_by(f64::total_cmp);
         let median = all[all.len() / 2];
-        let apart: f64 = all.iter().map(|one| (one - median).abs()).sum();
-        Figure {
+        let deviation: f64 = all.iter().map(|one| (one - median).abs()).sum();
+        Summary {
             median,
-            apart_percent: 100.0 * apart / median / all.len() as f64,
+            spread_percent: 100.0 * deviation / median / all.len() as f64,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Rules of who may do what for a store of the bench, and the token that its clients show.
+//! Access rules for the local cluster, and the clients' token.
 
 use std::fs;
 
@@ -7,22 +7,21 @@ use server::callers::signer::Signer;
 use service::clock::now_ms;
 use taskstore_api::v1;
 
-use super::super::load::NAMESPACE;
-use super::LocalStore;
+use super::LocalCluster;
+use crate::workload::NAMESPACE;
 
 const ISSUER: &str = "https://issuer.example.com";
 const AUDIENCE: &str = "https://bench.example.com";
 const ACCOUNT: &str = "bench";
-const LIFE_SECONDS: u64 = 12 * 60 * 60;
+const TOKEN_TTL_SECONDS: u64 = 12 * 60 * 60;
 
-impl LocalStore {
-    /// Writes a new token for the clients, and returns rules that let in nobody else. The account gets what an app needs
-    /// on its own queues.
-    pub(super) fn new_rules(&self) -> anyhow::Result<v1::Access> {
+impl LocalCluster {
+    /// Writes the clients' token, and returns rules that grant it only what an application needs on its own queues.
+    pub(super) fn create_access(&self) -> anyhow::Result<v1::Access> {
         let signer = Signer::new("bench");
         let now = now_ms() / 1_000;
         let token = signer.sign(&json!({
-            "iss": ISSUER, "aud": [AUDIENCE], "iat": now, "exp": now + LIFE_SECONDS,
+            "iss": ISSUER, "aud": [AUDIENCE], "iat": now, "exp": now + TOKEN_TTL_SECONDS,
             "sub": format!("system:serviceaccount:{ACCOUNT}:{ACCOUNT}"),
         }));
         fs::write(self.token_file(), token)?;

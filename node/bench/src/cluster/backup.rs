@@ -1,4 +1,4 @@
-//! Backups of the running store to a folder that stands in for a bucket.
+//! Backups and log shipping to a directory that stands in for a bucket.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -8,9 +8,9 @@ use taskstore_api::v1;
 use tokio::process::Command;
 use tonic::Streaming;
 
-use super::LocalStore;
+use super::LocalCluster;
 
-impl LocalStore {
+impl LocalCluster {
     /// Makes the member write a backup. Returns once the backup is verified and complete.
     pub async fn back_up(
         &self,
@@ -55,27 +55,27 @@ impl LocalStore {
         stream: &mut Streaming<v1::LogShipped>,
     ) -> anyhow::Result<()> {
         let written = self.leader().await?.1.committed_index;
-        while let Some(told) = stream.message().await? {
-            if told
+        while let Some(progress) = stream.message().await? {
+            if progress
                 .shipped_to
                 .is_some_and(|shipped| shipped.index >= written)
             {
                 return Ok(());
             }
         }
-        anyhow::bail!("the member ships nothing")
+        anyhow::bail!("the log shipping stream ended")
     }
 
-    /// Returns the current term, which rises with every election.
+    /// Returns the Raft term, which increases with every election.
     pub async fn term(&self) -> anyhow::Result<u64> {
         Ok(self.leader().await?.1.term)
     }
 }
 
-/// Runs this program on the bucket, without a store.
-pub async fn without_store(arguments: &[&str], bucket: &Path) -> anyhow::Result<()> {
-    let program = std::env::current_exe().context("cannot find this program")?;
-    let mut command = Command::new(program);
+/// Runs a `taskstore` command against the bucket.
+pub async fn run_on_bucket(arguments: &[&str], bucket: &Path) -> anyhow::Result<()> {
+    let binary = std::env::current_exe().context("cannot find the current executable")?;
+    let mut command = Command::new(binary);
     command.args(arguments).arg("--url").arg(url(bucket));
     let done = command.stdin(Stdio::null()).output().await?;
     ensure!(

@@ -1,10 +1,10 @@
-//! Adds a member that gets its state from the leader.
+//! Adds a learner, which receives its state from the leader.
 
 use taskstore_api::v1;
 
-use super::LocalStore;
+use super::LocalCluster;
 
-impl LocalStore {
+impl LocalCluster {
     /// Starts and formats a member. Returns its index.
     pub async fn add_blank(&mut self) -> anyhow::Result<usize> {
         let index = self.add()?;
@@ -16,7 +16,7 @@ impl LocalStore {
     /// still has all of it.
     pub async fn catch_up(&self, index: usize) -> anyhow::Result<()> {
         let (leader, raft) = self.leader().await?;
-        let members = vec![self.named(index)];
+        let members = vec![self.descriptor(index)];
         let add = v1::AddLearners { members };
         let request = v1::ChangeMembershipRequest {
             change: Some(v1::change_membership_request::Change::AddLearners(add)),

@@ -1,4 +1,4 @@
-//! Measures what the members hold in memory and on disk, and how much they have written.
+//! Measures the members' memory usage, disk usage and bytes written.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -9,32 +9,31 @@ use anyhow::{Context, bail};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
-use super::LocalStore;
-use crate::cli::bench::disk::files;
+use super::LocalCluster;
+use crate::disk::files;
 use member::process::{self, Memory};
 
-/// Longest wait until no member writes any more.
-const REST_TIMEOUT: Duration = Duration::from_secs(300);
-const REST_LOOK: Duration = Duration::from_millis(200);
-/// Members that have written nothing for this long are at rest.
-const REST: Duration = Duration::from_secs(3);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The cluster is idle after this long without a write.
+const IDLE_AFTER: Duration = Duration::from_secs(3);
 
 /// Disk space in use, including the space that is reserved for the log.
 #[derive(Debug, Clone, Copy, Default, Serialize)]
-pub struct DiskUse {
+pub struct DiskUsage {
     pub log_bytes: u64,
     pub snapshot_bytes: u64,
-    /// Payloads that no snapshot held yet and that did not fit into memory.
+    /// Payloads newer than the last snapshot that did not fit in memory.
     pub spill_bytes: u64,
 }
 
-impl DiskUse {
+impl DiskUsage {
     pub fn bytes(self) -> u64 {
         self.log_bytes + self.snapshot_bytes + self.spill_bytes
     }
 }
 
-impl LocalStore {
+impl LocalCluster {
     pub fn memory(&self, index: usize) -> anyhow::Result<Memory> {
         Ok(process::memory(self.pid(index)?)?)
     }
@@ -45,32 +44,35 @@ impl LocalStore {
         (0..self.members.len()).map(written).sum()
     }
 
-    pub fn disk(&self, index: usize) -> anyhow::Result<DiskUse> {
+    pub fn disk(&self, index: usize) -> anyhow::Result<DiskUsage> {
         let home = self.home(index)?;
-        let taken = |folder| -> anyhow::Result<u64> {
-            let files = files(&home.join(folder))?;
-            Ok(files.iter().map(|(_, of)| of.blocks() * 512).sum())
+        let allocated = |dir| -> anyhow::Result<u64> {
+            let files = files(&home.join(dir))?;
+            Ok(files
+                .iter()
+                .map(|(_, metadata)| metadata.blocks() * 512)
+                .sum())
         };
-        Ok(DiskUse {
-            log_bytes: taken("log")?,
-            snapshot_bytes: taken("snapshots")?,
-            spill_bytes: taken("image").unwrap_or(0),
+        Ok(DiskUsage {
+            log_bytes: allocated("log")?,
+            snapshot_bytes: allocated("snapshots")?,
+            spill_bytes: allocated("image").unwrap_or(0),
         })
     }
 
     /// Waits until logs and snapshots are written. Returns how long that took.
-    pub async fn rest(&self) -> anyhow::Result<Duration> {
+    pub async fn wait_idle(&self) -> anyhow::Result<Duration> {
         let begin = Instant::now();
         let (mut since, mut before) = (begin, 0);
-        while since.elapsed() < REST {
-            if begin.elapsed() > REST_TIMEOUT {
-                bail!("the members do not come to rest");
+        while since.elapsed() < IDLE_AFTER {
+            if begin.elapsed() > IDLE_TIMEOUT {
+                bail!("the members did not become idle");
             }
             let now = self.written_bytes()?;
             if now != before {
                 (since, before) = (Instant::now(), now);
             }
-            sleep(REST_LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(since - begin)
     }
@@ -80,7 +82,7 @@ impl LocalStore {
         pid.context("a member has ended")
     }
 
-    /// Returns the directory in use on the member's volume.
+    /// Returns the active directory of the member's volume.
     fn home(&self, index: usize) -> anyhow::Result<PathBuf> {
         let volume = self.data_dir(index);
         let current = fs::read_to_string(volume.join("CURRENT"))?;

@@ -1,5 +1,5 @@
-//! Backups and log shipping under load: what they cost the writers, what a disaster would lose, and how long a
-//! backup, a drill and a restore take, compared with a plain copy of the same bytes.
+//! Backups and log shipping under load: their cost to writers, the RPO, and the duration of a backup, a restore test
+//! and a restore compared with a plain copy.
 
 use std::fs::{self, File};
 use std::io;
@@ -8,71 +8,70 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 
-use super::{BACKGROUND_CLIENTS, Suite, WARM};
-use crate::cli::bench::disk::files;
-use crate::cli::bench::load::Kind;
-use crate::cli::bench::report::Figures;
-use crate::cli::bench::scrape::{gauge_during, heartbeats_missed};
-use crate::cli::bench::store::bucket::without_store;
+use super::{BACKGROUND_CLIENTS, Runner, WARM_UP};
+use crate::cluster::backup::run_on_bucket;
+use crate::disk::files;
+use crate::report::Report;
+use crate::scrape::{gauge_during, heartbeats_missed};
+use crate::workload::Kind;
 use member::config::Ports;
 
 const UNSHIPPED: &str = "taskstore_log_unshipped_milliseconds";
 
-impl Suite {
+impl Runner {
     pub(super) async fn backup(&mut self) -> anyhow::Result<()> {
         let Some(store) = &self.store else {
             return Ok(());
         };
-        let fdatasync_per_second = self.begin_row()?;
-        let time = Duration::from_secs(self.args.seconds);
+        let fdatasync_per_second = self.begin_scenario()?;
+        let time = Duration::from_secs(self.options.seconds);
         let pending = self.load(Kind::Create, 1, 1).await?;
-        // The row uses the largest number of clients. A store that is often idle would hide what a backup costs.
-        let clients = self.args.clients.iter().copied().max();
+        // Use the most clients, because spare capacity would hide the cost of a backup.
+        let clients = self.options.clients.iter().copied().max();
         let clients = clients.unwrap_or(BACKGROUND_CLIENTS);
         let creates = self.load(Kind::Create, clients, 1).await?;
-        let tasks = self.args.tasks;
+        let tasks = self.options.tasks;
         pending.fill(tasks).await?;
-        store.rest().await?;
-        let bucket = self.args.bucket_dir.as_ref().unwrap_or(&self.dir);
-        let folder = Folder(bucket.join(format!("taskstore-bucket-{}", std::process::id())));
-        let bucket = folder.0.as_path();
+        store.wait_idle().await?;
+        let bucket = self.options.bucket_dir.as_ref().unwrap_or(&self.dir);
+        let dir = TempDir(bucket.join(format!("taskstore-bucket-{}", std::process::id())));
+        let bucket = dir.0.as_path();
         fs::create_dir_all(bucket)?;
 
-        let mut figures = Figures::of("backup");
-        figures.add("tasks", tasks);
-        figures.add("payload_bytes", self.args.payload_bytes);
-        figures.add("fdatasync_per_second", fdatasync_per_second);
+        let mut report = Report::new("backup", self.print);
+        report.add("tasks", tasks);
+        report.add("payload_bytes", self.options.payload_bytes);
+        report.add("fdatasync_per_second", fdatasync_per_second);
 
         let follower = store.follower().await?;
-        store.forget_resident_bytes();
-        let at_rest = store.memory(follower)?.resident_bytes;
+        store.reset_peak_memory();
+        let idle = store.memory(follower)?.resident_bytes;
         let begin = Instant::now();
         store.back_up(follower, bucket, "quiet").await?;
-        figures.add("backup_seconds", begin.elapsed().as_secs_f64());
-        // The memory that the member took beyond what it had at rest.
-        let most = store.memory(follower)?.resident_bytes_max;
-        figures.add("backup_memory_bytes", most.saturating_sub(at_rest));
+        report.add("backup_seconds", begin.elapsed().as_secs_f64());
+        let peak = store.memory(follower)?.resident_bytes_max;
+        report.add("backup_memory_bytes", peak.saturating_sub(idle));
 
-        figures.add("backup_bytes", bytes(bucket)?);
-        figures.add("copy_seconds", copied(bucket, &self.dir.join("copy"))?);
+        report.add("backup_bytes", bytes(bucket)?);
+        report.add("copy_seconds", time_copy(bucket, &self.dir.join("copy"))?);
         let begin = Instant::now();
-        without_store(&["backup", "drill"], bucket).await?;
-        figures.add("drill_seconds", begin.elapsed().as_secs_f64());
-        figures.add("restore_seconds", self.restore(bucket).await?);
+        run_on_bucket(&["backup", "test-restore"], bucket).await?;
+        report.add("drill_seconds", begin.elapsed().as_secs_f64());
+        report.add("restore_seconds", self.restore(bucket).await?);
 
         let term = store.term().await?;
         let addresses = store.addresses(Ports::default().health);
         let before = creates.run_for(time).await?;
         let missed = heartbeats_missed(&addresses).await?;
         let busy = store.back_up(follower, bucket, "busy");
-        let (during, _, from) = creates.run_around(WARM, busy).await?;
+        let (during, _, from) = creates.run_around(WARM_UP, busy).await?;
         let missed = heartbeats_missed(&addresses).await? - missed;
         let after = creates.run_for(time).await?;
         let per_second = (before.per_second() + after.per_second()) / 2.0;
         let ratio = during.steps_per_second(from, during.ended) / per_second;
-        figures.add("creates_per_second", per_second);
-        figures.add("creates_during_backup_ratio", ratio);
-        figures.add("heartbeats_missed", missed);
+        report.add("creates_per_second", per_second);
+        report.add("creates_during_backup_ratio", ratio);
+        report.add("heartbeats_missed", missed);
 
         let mut shipping = store.ship_log(follower, bucket).await?;
         let shipped_before = bytes(bucket)?;
@@ -83,42 +82,41 @@ impl Suite {
         store.until_shipped(&mut shipping).await?;
         let shipped_bytes = bytes(bucket)? - shipped_before;
         drop(shipping);
-        let payload_bytes = shipped.tasks * self.args.payload_bytes as u64;
+        let payload_bytes = shipped.tasks * self.options.payload_bytes as u64;
         let ratio = shipped_bytes as f64 / payload_bytes as f64;
-        figures.add("creates_while_shipping_per_second", shipped.per_second());
-        figures.add("unshipped_ms_max", unshipped_ms_max);
-        figures.add("shipped_per_payload_byte", ratio);
-        figures.add("shipped_bytes", shipped_bytes);
-        figures.add("restore_with_log_seconds", self.restore(bucket).await?);
+        report.add("creates_while_shipping_per_second", shipped.per_second());
+        report.add("unshipped_ms_max", unshipped_ms_max);
+        report.add("shipped_per_payload_byte", ratio);
+        report.add("shipped_bytes", shipped_bytes);
+        report.add("restore_with_log_seconds", self.restore(bucket).await?);
 
-        figures.add("elections", store.term().await? - term);
-        figures.print(self.args.json, &[before, during, after, shipped]);
-        Ok(())
+        report.add("elections", store.term().await? - term);
+        report.print(self.options.json, &[before, during, after, shipped])
     }
 
-    /// Restores into a store on this machine, which is then removed. Returns how many seconds the restore took.
+    /// Returns the duration in seconds of a restore into a temporary directory.
     async fn restore(&self, bucket: &Path) -> anyhow::Result<f64> {
-        let laptop = self.dir.join("laptop");
-        let place = laptop.to_str().context("--dir is not UTF-8")?;
+        let data_dir = self.dir.join("restored");
+        let path = data_dir.to_str().context("--dir is not UTF-8")?;
         let begin = Instant::now();
-        without_store(&["restore", "--data-dir", place], bucket).await?;
+        run_on_bucket(&["restore", "--data-dir", path], bucket).await?;
         let seconds = begin.elapsed().as_secs_f64();
-        fs::remove_dir_all(&laptop)?;
+        fs::remove_dir_all(&data_dir)?;
         Ok(seconds)
     }
 }
 
-/// A folder that is removed when this is dropped.
-struct Folder(PathBuf);
+/// Removed on drop.
+struct TempDir(PathBuf);
 
-impl Drop for Folder {
+impl Drop for TempDir {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.0);
     }
 }
 
-/// Copies a folder with fsync, and removes the copy. Returns the seconds that it took.
-fn copied(from: &Path, to: &Path) -> anyhow::Result<f64> {
+/// Returns the duration in seconds of a copy with fsync. Removes the copy.
+fn time_copy(from: &Path, to: &Path) -> anyhow::Result<f64> {
     let begin = Instant::now();
     for (file, _) in files(from)? {
         let target = to.join(file.strip_prefix(from)?);
@@ -131,6 +129,6 @@ fn copied(from: &Path, to: &Path) -> anyhow::Result<f64> {
     Ok(seconds)
 }
 
-fn bytes(folder: &Path) -> io::Result<u64> {
-    Ok(files(folder)?.iter().map(|(_, of)| of.len()).sum())
+fn bytes(dir: &Path) -> io::Result<u64> {
+    Ok(files(dir)?.iter().map(|(_, of)| of.len()).sum())
 }
