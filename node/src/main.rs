@@ -1,8 +1,8 @@
-//! `taskstore`: one member of the store, and a small command-line client.
+//! The `taskstore` binary: a cluster member and the command-line client.
 
 use std::process::ExitCode;
 
-/// mimalloc returns the memory of short-lived batches, frozen copies and answers to the system.
+/// mimalloc returns the memory of short-lived batches, state copies and responses to the OS.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -1,5 +1,5 @@
-//! Opens the member's disk before Raft may start: takes the lock, reads the stamp (or writes it when the operator
-//! orders that), decides by the start table, and loads the state.
+//! Opens the member's disk before Raft starts: locks the volume, reads the stamp (or formats on the operator's
+//! request), runs the startup checks and loads the state.
 
 use std::io;
 use std::path::PathBuf;
@@ -30,10 +30,8 @@ use storage::start::{
 use storage::store::{Held, Store};
 use storage::version::{bounds, feature_level_known};
 
-/// Pause between attempts to open a volume that is in use.
 const LOCK_RETRY: Duration = Duration::from_millis(100);
 
-/// The result of opening the disk.
 pub enum Opened {
     Ready(Box<Disk>),
     /// Raft must not start on this disk, for example because the member was removed or the disk is damaged.
@@ -48,8 +46,8 @@ pub struct Disk {
     _volume: Arc<Volume>,
 }
 
-/// Opens the disk. An error says nothing about what the disk holds: the next attempt may succeed. A standalone member
-/// has no operator that could ask for the reason of a refusal, so for it a refused disk is an error too.
+/// An error is not a verdict on the disk, so a restart may succeed. A standalone member has no operator to report to,
+/// so it also fails if the disk is rejected.
 pub async fn open(member: &Arc<Member>, metrics: &Arc<Metrics>) -> anyhow::Result<Opened> {
     match open_disk(member, metrics).await {
         Ok(disk) => Ok(Opened::Ready(Box::new(disk))),
@@ -60,14 +58,14 @@ pub async fn open(member: &Arc<Member>, metrics: &Arc<Metrics>) -> anyhow::Resul
     }
 }
 
-/// Returns the phase of a member that cannot start on its disk. An error says nothing about what the disk holds.
+/// Maps a startup failure to the phase to report. An I/O error is not a verdict on the disk, and stays an error.
 pub fn phase_of(error: StartError) -> anyhow::Result<Phase> {
-    tracing::error!(%error, "the member does not start");
+    tracing::error!(%error, "cannot start the member");
     match error {
         StartError::Damaged(reason) => Ok(Phase::Damaged(reason)),
         StartError::Removed => Ok(Phase::Removed),
         StartError::TooOld { level } => Ok(Phase::TooOld(level)),
-        StartError::Io(error) => Err(error).context("the disk"),
+        StartError::Io(error) => Err(error).context("disk I/O"),
     }
 }
 
@@ -92,7 +90,7 @@ async fn open_disk(member: &Arc<Member>, metrics: &Arc<Metrics>) -> Result<Disk,
         log: LogOptions::default(),
         disk: SystemDisk,
         hooks: LogHooks {
-            purged: Some(clears_marker(home.snapshots_directory())),
+            purged: Some(purge_hook(home.snapshots_directory())),
             wrote: Some(Arc::new(move |took| {
                 flush_seconds.observe(took.as_secs_f64())
             })),
@@ -104,7 +102,7 @@ async fn open_disk(member: &Arc<Member>, metrics: &Arc<Metrics>) -> Result<Disk,
     if loaded.torn_frames > 0 {
         metrics.log_torn_frames.inc_by(loaded.torn_frames.into());
         tracing::warn!(
-            "an unacknowledged last frame was cut: the power failed while it was written"
+            "truncated a torn, unacknowledged frame at the end of the log after a power loss"
         );
     }
     make_room(&mut loaded.log, &loaded.store).await?;
@@ -117,7 +115,7 @@ async fn open_disk(member: &Arc<Member>, metrics: &Arc<Metrics>) -> Result<Disk,
     })
 }
 
-/// The log and the state of a stamped disk, chosen by the start table.
+/// The log and the state of a formatted disk.
 pub struct Loaded<D: log::disk::Disk> {
     pub log: LogStore<D>,
     pub store: Arc<Store>,
@@ -133,7 +131,7 @@ pub async fn load<D: log::disk::Disk>(
 ) -> Result<Loaded<D>, StartError> {
     let read = read_log(home, options.disk.clone()).await?;
     let chosen = match choose(home, identity, &read, Look::Ends).await {
-        // The snapshot that looked good at both ends may be damaged between them.
+        // The quick check reads only both ends of a snapshot, and misses corruption in between.
         Err(StartError::Damaged(_))
         | Ok(Chosen {
             decision: Decision::Damaged(_),
@@ -164,14 +162,14 @@ pub async fn load<D: log::disk::Disk>(
     })
 }
 
-/// The decision of the start table, and the state that was loaded for it.
+/// The startup decision and the state loaded for it.
 struct Chosen {
     decision: Decision,
     held: Held,
     surveyed: Vec<Surveyed>,
 }
 
-/// Decides by the start table, and loads the state. Changes nothing on the volume.
+/// Decides what to start from and loads it, without writing to the volume.
 async fn choose<D: log::disk::Disk>(
     home: &Home,
     identity: &Identity,
@@ -185,13 +183,13 @@ async fn choose<D: log::disk::Disk>(
         let held = match snapshot {
             None => Held::new(bounds()),
             Some(snapshot) => {
-                let of_snapshot = |error| of_read("reading the snapshot", error);
-                let loaded = snapshot::load(&snapshot, bounds()).map_err(of_snapshot)?;
-                let is_it = |one: &&mut Surveyed| one.file.position == snapshot.position();
-                if let Some(one) = surveyed.iter_mut().find(is_it) {
+                let classify = |error| classify_read_error("reading the snapshot", error);
+                let loaded = snapshot::load(&snapshot, bounds()).map_err(classify)?;
+                let is_loaded = |one: &&mut Surveyed| one.file.position == snapshot.position();
+                if let Some(one) = surveyed.iter_mut().find(is_loaded) {
                     one.good = Some(loaded.snapshot.clone());
                 }
-                Held::of(loaded).map_err(of_snapshot)?
+                Held::of(loaded).map_err(classify)?
             }
         };
         Ok(Chosen {
@@ -203,8 +201,8 @@ async fn choose<D: log::disk::Disk>(
     .await
 }
 
-/// Returns the directory in use on a volume, or `None` if that is blank. Every start calls this first. Fails if the
-/// store has a feature level above those that this build knows, because any format may then be a different one.
+/// Returns the volume's active directory, or `None` if it is blank. Every start calls this first, because it rejects a
+/// feature level above this build's, whose formats may differ.
 pub async fn stamped(volume: &Arc<Volume>) -> Result<Option<Home>, StartError> {
     let volume = volume.clone();
     let Content::Stamped(home) = blocking(move || volume.content()).await? else {
@@ -216,22 +214,21 @@ pub async fn stamped(volume: &Arc<Volume>) -> Result<Option<Home>, StartError> {
     }
 }
 
-/// Completes a rewrite of the identity that was interrupted after its switch. Call this only for a directory that was
-/// found good.
+/// Completes an identity rewrite that was interrupted after its switch. Call it only for a verified directory.
 pub async fn finish_switch(volume: &Arc<Volume>, home: &Home) -> Result<(), StartError> {
     let (volume, home) = (volume.clone(), home.clone());
     Ok(blocking(move || volume.finish_switch(&home)).await?)
 }
 
-/// Opens the volume and takes its lock. Waits for the previous container, which may still be ending.
+/// Opens and locks the volume. Waits for the previous container, which may still be exiting.
 pub async fn open_volume(member: &Member) -> Result<Arc<Volume>, StartError> {
-    let mut said = false;
+    let mut has_warned = false;
     loop {
         let root = member.config.data_dir.clone();
         match blocking(move || Volume::open(&root)).await {
             Err(error) if error.kind() == io::ErrorKind::ResourceBusy => {
-                if !std::mem::replace(&mut said, true) {
-                    tracing::warn!(%error, "waiting for the volume");
+                if !std::mem::replace(&mut has_warned, true) {
+                    tracing::warn!(%error, "waiting for the volume lock");
                 }
                 tokio::time::sleep(LOCK_RETRY).await;
             }
@@ -240,14 +237,14 @@ pub async fn open_volume(member: &Member) -> Result<Arc<Volume>, StartError> {
     }
 }
 
-pub fn of_read(doing: &str, error: io::Error) -> StartError {
+pub fn classify_read_error(context: &str, error: io::Error) -> StartError {
     match is_damage(&error) {
-        true => StartError::Damaged(format!("{doing}: {error}")),
+        true => StartError::Damaged(format!("{context}: {error}")),
         false => error.into(),
     }
 }
 
-/// Returns the new owner for a volume that is restored or rewritten: this member, with a log of this size.
+/// Describes this member as the new owner of a restored or rewritten volume.
 pub fn successor(config: &Config, log: Geometry) -> Successor {
     Successor {
         identity: config.member.clone(),
@@ -256,15 +253,15 @@ pub fn successor(config: &Config, log: Geometry) -> Successor {
     }
 }
 
-/// Returns the surveyed snapshot that the start table has chosen, if it chose one.
+/// Returns the snapshot that `base` refers to, if any.
 pub fn base_of(surveyed: &[Surveyed], base: Base) -> Option<SnapshotHandle> {
     match base {
         Base::Empty | Base::LogFromStart => None,
-        Base::Snapshot(place) => surveyed.get(place)?.good.clone(),
+        Base::Snapshot(index) => surveyed.get(index)?.good.clone(),
     }
 }
 
-/// Examines the newest two snapshots. The start table needs to know which of them are good.
+/// Checks which of the two newest snapshots are intact.
 pub async fn survey(
     home: &Home,
     lineage: Lineage,
@@ -273,8 +270,8 @@ pub async fn survey(
     let dir = home.snapshots_directory();
     blocking(move || {
         let surveyed = snapshot::survey(&dir, &lineage, look)?;
-        let installing =
-            snapshot::installing(&dir).map_err(|error| of_read("the installing marker", error))?;
+        let installing = snapshot::installing(&dir)
+            .map_err(|error| classify_read_error("the installing marker", error))?;
         let facts = |one: &Surveyed| SnapshotFacts {
             log_id: log_id(one.file.position.term, one.file.position.index),
             good: one.good.is_some(),
@@ -288,9 +285,8 @@ pub async fn survey(
     .await
 }
 
-/// Returns a hook for purges of the log. An install is complete once the older log is purged, so the hook then
-/// removes the install's marker.
-pub fn clears_marker(dir: PathBuf) -> PurgedHook {
+/// A snapshot install is complete once the older log is purged, so this hook then removes the install marker.
+pub fn purge_hook(dir: PathBuf) -> PurgedHook {
     Arc::new(move |to| {
         if snapshot::installing(&dir)?.is_some_and(|at| at.index <= to.index) {
             snapshot::clear_installing_in(&dir)?;

@@ -1,7 +1,7 @@
-//! `--inspect`: reports what the volume holds (stamp, last configuration, last log id) without changing anything
-//! on it. The member neither votes nor serves. The operator needs these reports to adopt volumes that were kept.
+//! `--inspect`: reports a volume's stamp, last membership and last log id, without writing, voting or serving. The
+//! operator uses the reports to adopt retained volumes.
 //!
-//! A volume that belongs to another member, claim or cluster is refused, and reported all the same.
+//! A volume of another member, PVC or cluster is rejected, but still reported.
 
 use std::sync::Arc;
 
@@ -15,27 +15,26 @@ use storage::log::disk::ReadOnlyDisk;
 use storage::snapshot::Look;
 use storage::start::{Decision, StartError, decide, facts_of, read_log};
 
-/// Reads the volume and notes the report, or that the disk would be refused. An error says nothing about what the
-/// disk holds.
+/// An error is not a verdict on the disk, so a restart may succeed.
 pub async fn run(member: &Arc<Member>) -> anyhow::Result<()> {
-    let looked = async { look(member, &disk::open_volume(member).await?).await };
-    enter(member, looked.await)
+    let inspected = async { inspect_volume(member, &disk::open_volume(member).await?).await };
+    report(member, inspected.await)
 }
 
-/// Notes the result of reading the volume.
-pub fn enter(member: &Member, looked: Result<Phase, StartError>) -> anyhow::Result<()> {
-    member.enter(looked.or_else(disk::phase_of)?);
+/// Publishes the result as the member's phase.
+pub fn report(member: &Member, inspected: Result<Phase, StartError>) -> anyhow::Result<()> {
+    member.enter(inspected.or_else(disk::phase_of)?);
     Ok(())
 }
 
-/// Reads the volume as that of the member that the arguments name, and notes the report.
-pub async fn look(member: &Member, volume: &Arc<Volume>) -> Result<Phase, StartError> {
+/// Reads the volume, compares it with this member's identity and publishes the findings.
+pub async fn inspect_volume(member: &Member, volume: &Arc<Volume>) -> Result<Phase, StartError> {
     let Some(home) = disk::stamped(volume).await? else {
         return Ok(Phase::Blank);
     };
     let mut stamp = home.stamp();
     let difference = stamp.identity.difference(&member.config.member);
-    // Another member's volume is read even if that member was removed. The user may want to go on from it.
+    // Read another member's volume even if that member was removed: the user may want to recover from it.
     if difference.is_some() {
         stamp.is_removed = false;
     }
@@ -59,7 +58,7 @@ pub async fn look(member: &Member, volume: &Arc<Volume>) -> Result<Phase, StartE
     }
 }
 
-/// Returns the Raft status that the member in the stamp has left, and whether that has no configuration yet.
+/// Returns the Raft status of the stamped member, and whether it has no membership yet.
 async fn read(home: &Home, stamp: &Stamp) -> Result<(v1::RaftStatus, bool), StartError> {
     let lineage = stamp.identity.lineage();
     let (surveyed, found) = disk::survey(home, lineage, Look::Whole).await?;

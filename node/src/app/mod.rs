@@ -1,14 +1,14 @@
-//! Runs one member: opens its disk, starts Raft, serves, and stops in order.
+//! The lifecycle of a member: open the disk, start Raft, serve, and shut down gracefully.
 //!
 //! ```text
 //! health, admin and client ports open (not ready)
-//!   ─▶ volume: blank? wait for format ─▶ start table ─▶ state ─▶ Raft ─▶ peer port
-//!   ─▶ caught up once (a new store: at its feature level, too) ─▶ ready ─▶ …
-//! SIGTERM ─▶ not ready ─▶ hand over ─▶ serve on until clients are sent elsewhere
-//!   ─▶ finish what is in flight ─▶ close the log
+//!   ─▶ volume: blank? wait for format ─▶ startup checks ─▶ load state ─▶ Raft ─▶ peer port
+//!   ─▶ caught up (a new store also sets its feature level) ─▶ ready ─▶ …
+//! SIGTERM ─▶ not ready ─▶ transfer leadership ─▶ keep serving during the shutdown delay
+//!   ─▶ drain in-flight requests ─▶ close the log
 //! ```
 //!
-//! If the disk is refused, the process stays up without Raft, so that the operator can ask for the reason.
+//! If the disk is rejected, the process stays up without Raft, so that the operator can query the reason.
 
 pub mod disk;
 pub mod inspect;
@@ -45,16 +45,16 @@ use service::metrics::Metrics;
 use service::snapshots::Snapshots;
 use service::{Service, schedules};
 
-/// Requests from outside to stop the member.
+/// Shutdown requests, from signals.
 #[derive(Clone, Default)]
-pub struct Stop {
-    pub asked: CancellationToken,
-    /// Ends the shutdown delay at once.
-    pub at_once: CancellationToken,
+pub struct Shutdown {
+    pub requested: CancellationToken,
+    /// Skips the shutdown delay.
+    pub immediate: CancellationToken,
 }
 
-/// Runs a member until `stop`, or until its disk fails.
-pub async fn run(config: Config, stop: Stop) -> anyhow::Result<()> {
+/// Runs a member until shutdown, or until its disk fails.
+pub async fn run(config: Config, shutdown: Shutdown) -> anyhow::Result<()> {
     config.validate().map_err(|reason| anyhow!(reason))?;
     let tls = Arc::new(TlsStore::load(&config.tls_dir).context("certificates")?);
     let metrics = Arc::new(Metrics::default());
@@ -75,19 +75,18 @@ pub async fn run(config: Config, stop: Stop) -> anyhow::Result<()> {
     let reloading = reload::run(member.clone(), client_tls, callers);
     tokio::spawn(serving.clone().run_until_cancelled_owned(reloading));
 
-    let lived = live(
+    let result = run_lifecycle(
         &member,
         peer_listener,
         &mut ports,
         &metrics,
-        &stop,
+        &shutdown,
         &serving,
     )
     .await;
-    if let Err(reason) = lived {
-        // Mostly the error says nothing about what the disk holds (there may be no space or too many open files), so
-        // the next start may succeed.
-        tracing::error!("the member cannot run, the process ends: {reason:#}");
+    if let Err(reason) = result {
+        // The error is usually transient (disk full, too many open files), so a restart may succeed.
+        tracing::error!("cannot run the member; exiting: {reason:#}");
         std::process::exit(74);
     }
     serving.cancel();
@@ -95,37 +94,37 @@ pub async fn run(config: Config, stop: Stop) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs the member from its start to its end. An error means that the disk was neither accepted nor refused.
-async fn live(
+/// An error means that the disk was neither accepted nor rejected.
+async fn run_lifecycle(
     member: &Arc<Member>,
     peer_listener: TcpListener,
     ports: &mut Ports,
     metrics: &Arc<Metrics>,
-    stop: &Stop,
+    shutdown: &Shutdown,
     serving: &CancellationToken,
 ) -> anyhow::Result<()> {
-    if let Some(offline) = offline(member) {
+    if let Some(offline_mode) = offline_mode(member) {
         tokio::select! {
-            done = offline => done?,
-            () = stop.asked.cancelled() => return Ok(()),
+            done = offline_mode => done?,
+            () = shutdown.requested.cancelled() => return Ok(()),
         }
-        stop.asked.cancelled().await;
+        shutdown.requested.cancelled().await;
         return Ok(());
     }
     let opened = tokio::select! {
         opened = disk::open(member, metrics) => opened?,
-        () = stop.asked.cancelled() => return Ok(()),
+        () = shutdown.requested.cancelled() => return Ok(()),
     };
     let opened = match opened {
         Opened::Ready(opened) => *opened,
         Opened::Idle(phase) => {
             member.enter(phase);
-            stop.asked.cancelled().await;
+            shutdown.requested.cancelled().await;
             return Ok(());
         }
     };
     let log = opened.log.clone();
-    let begins = member.config.standalone || log.is_empty();
+    let is_new_store = member.config.standalone || log.is_empty();
     let (member_id, name) = (member.config.member.member_id, &member.config.name);
     let me = Me::new(&opened.home.stamp().identity, name.clone());
     let options = Options {
@@ -139,9 +138,9 @@ async fn live(
     let log_events = peers.events();
     let consensus = tokio::select! {
         started = engine::start(&peers, timings, opened.log, opened.store.clone(), fenced) => {
-            started.unwrap_or_else(|reason| end("Raft did not start", reason))
+            started.unwrap_or_else(|reason| fatal("cannot start Raft", reason))
         }
-        () = stop.asked.cancelled() => return Ok(()),
+        () = shutdown.requested.cancelled() => return Ok(()),
     };
     let service = Arc::new(Service::new(
         consensus.clone(),
@@ -160,16 +159,16 @@ async fn live(
         peers.clone(),
         metrics.clone(),
     );
-    let told = member.clone();
-    let among_peers = serving.child_token();
+    let facts_of = member.clone();
+    let peers_token = serving.child_token();
     let peer_server = engine::serve_peers(
         peer_listener,
         peers.clone(),
         &consensus,
         opened.store.clone(),
-        move || told.facts(),
-        Arc::new(FromPeers(service.clone())),
-        among_peers.clone(),
+        move || facts_of.facts(),
+        Arc::new(ForwardedHandler(service.clone())),
+        peers_token.clone(),
     );
     let election_ms_max = member.config.raft.election_ms_max;
     let silence = SILENT_FOR.max(2 * Duration::from_millis(election_ms_max));
@@ -184,7 +183,7 @@ async fn live(
         snapshots,
     });
     member.set_running(running.clone());
-    if !begins {
+    if !is_new_store {
         ports.gate.open(service, member.watch_fenced());
     }
     member.enter(if running.initialized() {
@@ -197,11 +196,11 @@ async fn live(
         consensus
             .initialize(alone)
             .await
-            .unwrap_or_else(|error| end("initializing", error));
+            .unwrap_or_else(|error| fatal("cannot initialize the cluster", error));
     }
-    let opens_later = begins.then(|| ports.gate.clone());
-    let catch_up = tokio::spawn(catch_up(member.clone(), running.clone(), opens_later));
-    let keep_out = tokio::spawn(fence::run(member.clone(), running.clone()));
+    let deferred_gate = is_new_store.then(|| ports.gate.clone());
+    let catch_up = tokio::spawn(catch_up(member.clone(), running.clone(), deferred_gate));
+    let fence = tokio::spawn(fence::run(member.clone(), running.clone()));
     let lagging_leader = tokio::spawn(lagging_leader::run(running.clone()));
     let disk_usage = tokio::spawn(disk_usage::run(
         member.clone(),
@@ -210,36 +209,36 @@ async fn live(
     ));
 
     tokio::select! {
-        () = stop.asked.cancelled() => {}
+        () = shutdown.requested.cancelled() => {}
         () = removal::removed(consensus.clone(), member_id) => {
             member.enter(Phase::Removed);
             member.set_ready(false);
             if let Err(error) = opened.home.mark_removed() {
-                end("noting the removal", error);
+                fatal("cannot record the removal", error);
             }
         }
-        index = lost_log::noticed(log_events) => {
+        index = lost_log::detected(log_events) => {
             // The next start finds the stamp and reports the damage to the operator.
             if let Err(error) = opened.home.mark_lost_log() {
-                end("noting the lost log", error);
+                fatal("cannot record the log loss", error);
             }
-            end("the log went back", format!("entry {index} was acknowledged and is gone"));
+            fatal("log loss detected", format!("entry {index} was acknowledged but is missing"));
         }
-        // The engine ends by itself only if its storage failed.
-        reason = consensus.ended() => end("raft ended", reason),
+        // Raft stops on its own only if its storage failed.
+        reason = consensus.ended() => fatal("Raft stopped", reason),
     }
     catch_up.abort();
-    keep_out.abort();
+    fence.abort();
     lagging_leader.abort();
     if member.phase() != Phase::Removed {
         member.enter(Phase::Stopping);
-        leave(member, &running, ports, stop).await;
+        step_down(member, &running, ports, shutdown).await;
     }
     ports.gate.close_at(Instant::now());
-    ports.close_to_clients().await;
+    ports.drain_clients().await;
     disk_usage.abort();
     member.shipping.stop();
-    among_peers.cancel();
+    peers_token.cancel();
     // The operator and the kubelet still send requests to a removed member.
     if member.phase() != Phase::Removed {
         serving.cancel();
@@ -247,16 +246,16 @@ async fn live(
     consensus.shutdown().await;
     let _ = peer_server.await;
     if let Err(error) = tokio::task::spawn_blocking(move || log.close()).await {
-        end("closing the log", error);
+        fatal("cannot close the log", error);
     }
     if member.phase() == Phase::Removed {
-        stop.asked.cancelled().await;
+        shutdown.requested.cancelled().await;
     }
     Ok(())
 }
 
-/// Returns the work of a member that was started neither to vote nor to serve.
-fn offline(member: &Arc<Member>) -> Option<BoxFuture<'_, anyhow::Result<()>>> {
+/// Returns the work of a member that was started to rewrite, restore or inspect its volume.
+fn offline_mode(member: &Arc<Member>) -> Option<BoxFuture<'_, anyhow::Result<()>>> {
     let config = &member.config;
     if config.rewrite_from.is_some() || config.rewrite_any {
         return Some(rewrite::run(member, config.rewrite_from).boxed());
@@ -267,19 +266,19 @@ fn offline(member: &Arc<Member>) -> Option<BoxFuture<'_, anyhow::Result<()>>> {
     config.inspect.then(|| inspect::run(member).boxed())
 }
 
-/// Ends the process. Once Raft runs, every failure of the disk does this (I6): the disk may no longer hold what
-/// was promised to other members.
-fn end(doing: &str, reason: impl std::fmt::Display) -> ! {
-    tracing::error!(%reason, "{doing}: the process ends");
+/// Once Raft runs, every disk failure exits the process (I6), because the disk may no longer hold what this member
+/// acknowledged.
+fn fatal(context: &str, reason: impl std::fmt::Display) -> ! {
+    tracing::error!(%reason, "{context}; exiting");
     std::process::exit(74);
 }
 
-/// Marks the member as ready once it has applied everything that the cluster had committed when the member
-/// started. Clients of a store that begins come in only then, so that no request is refused as too new.
+/// Marks the member ready once it has applied everything that was committed when it started. A new store admits clients
+/// only then, so that no request is rejected for its feature level.
 async fn catch_up(
     member: Arc<Member>,
     running: Arc<Running>,
-    opens_later: Option<Arc<ClientGate>>,
+    deferred_gate: Option<Arc<ClientGate>>,
 ) {
     let mut watch = running.consensus.watch_standing();
     let mut metrics = watch.current();
@@ -295,7 +294,7 @@ async fn catch_up(
     }
     member.enter(Phase::Recovering);
     if running.consensus.recovered().await {
-        if let Some(gate) = opens_later {
+        if let Some(gate) = deferred_gate {
             running.begin_at_known_level().await;
             running.begin_with_rules(&member).await;
             gate.open(running.service.clone(), member.watch_fenced());
@@ -305,8 +304,8 @@ async fn catch_up(
     }
 }
 
-/// Hands over leadership, then serves as a follower for as long as clients may still be sent to this member.
-async fn leave(member: &Member, running: &Running, ports: &Ports, stop: &Stop) {
+/// Transfers leadership, then serves as a follower until the shutdown delay ends.
+async fn step_down(member: &Member, running: &Running, ports: &Ports, shutdown: &Shutdown) {
     let delay = Duration::from_millis(member.config.shutdown_delay_ms);
     let closes_at = Instant::now() + delay;
     ports.gate.close_at(closes_at);
@@ -314,40 +313,39 @@ async fn leave(member: &Member, running: &Running, ports: &Ports, stop: &Stop) {
     running.service.leave();
     let mut role = running.consensus.watch_role();
     loop {
-        hand_over(running).await;
-        // If no member takes over, nobody serves the clients now. Then the sooner this member restarts, the
-        // better.
+        transfer_leadership(running).await;
+        // The transfer failed, so nobody is serving clients. Restart as soon as possible.
         if running.leads() {
             break;
         }
         tokio::select! {
             () = tokio::time::sleep_until(closes_at.into()) => break,
-            () = stop.at_once.cancelled() => break,
-            reason = running.consensus.ended() => end("raft ended", reason),
-            // Another member may make this one leader if it does not know yet that this one is stopping.
+            () = shutdown.immediate.cancelled() => break,
+            reason = running.consensus.ended() => fatal("Raft stopped", reason),
+            // A peer that does not know about the shutdown yet may transfer leadership back.
             Ok(_) = role.wait_for(|role| matches!(role, Role::Leads { .. })) => {}
         }
     }
 }
 
-/// Hands over leadership, if this member leads, so that clients need not wait for an election.
-async fn hand_over(running: &Running) {
+/// A transfer spares clients the wait for an election.
+async fn transfer_leadership(running: &Running) {
     if !running.leads() {
         return;
     }
-    let begun = Instant::now();
-    let handed = running.hand_over(None, fence::HAND_OVER_PATIENCE).await;
-    let elapsed_ms = begun.elapsed().as_millis() as u64;
-    match handed {
-        Ok(successor) => tracing::info!(successor, elapsed_ms, "leadership handed over"),
-        Err(error) => tracing::warn!(%error, elapsed_ms, "leadership was not handed over"),
+    let started_at = Instant::now();
+    let transferred = running.hand_over(None, fence::TRANSFER_TIMEOUT).await;
+    let elapsed_ms = started_at.elapsed().as_millis() as u64;
+    match transferred {
+        Ok(successor) => tracing::info!(successor, elapsed_ms, "transferred leadership"),
+        Err(error) => tracing::warn!(%error, elapsed_ms, "leadership transfer failed"),
     }
 }
 
-/// Answers requests of clients that reached another member first.
-struct FromPeers(Arc<Service>);
+/// Handles client requests forwarded by other members.
+struct ForwardedHandler(Arc<Service>);
 
-impl Forwarded for FromPeers {
+impl Forwarded for ForwardedHandler {
     async fn handle(&self, _from: u64, request: Bytes, deadline: tokio::time::Instant) -> Bytes {
         self.0.answer_peer(request, deadline.into_std()).await
     }

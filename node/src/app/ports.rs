@@ -1,4 +1,4 @@
-//! The ports of a member. They are bound before its disk is read, so that probes and the operator get answers.
+//! A member's listeners. They are bound before the disk is read, so that probes and the operator get responses.
 
 use std::future::ready;
 use std::io::ErrorKind;
@@ -31,21 +31,20 @@ use service::request::{Error, Request, Response, UnavailableCause};
 use service::{Door, Rules, Service, level};
 use state::command::Claim;
 
-/// How long connections may take to end once their port closes.
+/// Grace period for connections after their port closes.
 const GRACE: Duration = Duration::from_secs(1);
-/// How long connections of clients may take to end: their requests in flight are answered first.
+/// Longer for clients, whose in-flight requests finish first.
 const CLIENT_GRACE: Duration = Duration::from_secs(4);
-/// Suggested delay before a retry, for a client that came too early or too late.
+/// Retry hint for a request that arrives during startup or shutdown.
 const NOT_READY_RETRY_MS: u64 = 500;
 
-/// Passes requests from the client port to the service. Refuses them until the disk is accepted, and while the
-/// member is fenced.
+/// Passes client requests to the service. Rejects them until the disk is accepted, and while the member is fenced.
 pub struct ClientGate<D = Service> {
     service: OnceLock<(Arc<D>, watch::Receiver<bool>)>,
-    /// When the member stops serving. Set once it is asked to stop.
+    /// When the member stops serving. Set at the start of a shutdown.
     closes_at: watch::Sender<Option<Instant>>,
     store_id: String,
-    /// The reason why the service is not there yet. If the disk is refused, the service never comes.
+    /// Why the service is not available yet. If the disk is rejected, it never will be.
     readiness: watch::Receiver<Readiness>,
 }
 
@@ -65,20 +64,18 @@ impl<D: Door> ClientGate<D> {
         let _ = self.service.set((service, fenced));
     }
 
-    /// Refuses the claims that are waiting. New requests are still served, but claims wait at most until
-    /// `closes_at`.
+    /// Rejects waiting claims. New requests are still served, but claims wait only until `closes_at`.
     pub fn close_at(&self, closes_at: Instant) {
         self.closes_at.send_replace(Some(closes_at));
     }
 
-    /// Refuses the waiting claims when the store gets its first rules, because their callers were never identified. The
-    /// callers send them again.
-    pub fn end_waits(&self) {
+    /// For when authorization is enabled: the waiting callers were never authenticated, and must retry.
+    pub fn reject_waiting_claims(&self) {
         self.closes_at.send_modify(|_| {});
     }
 
-    /// Lets a claim wait until the member stops serving or is fenced. The client may then repeat the claim elsewhere with
-    /// its claim id, and gets the tasks that it was given, if any.
+    /// Lets a claim wait until the member stops serving or is fenced. The client can then retry on another member with
+    /// the same claim id, and gets any tasks already assigned to it.
     async fn claim(
         &self,
         service: &D,
@@ -96,16 +93,16 @@ impl<D: Door> ClientGate<D> {
         };
         tokio::select! {
             biased;
-            answer = service.call(request, deadline) => match answer {
-                // The caller is ready to wait longer, which another member can let it do.
+            result = service.call(request, deadline) => match result {
+                // The wait was cut short. Let the caller continue it on another member.
                 Ok(Response::Claimed(tasks)) if left_ms < wait_ms && tasks.is_empty() => {
                     Err(not_ready("the member is stopping"))
                 }
-                answer => answer,
+                result => result,
             },
             Ok(()) = closes_at.changed() => Err(not_ready(match *closes_at.borrow() {
                 Some(_) => "the member is stopping",
-                None => "the store has just got rules of who may do what",
+                None => "authorization was just enabled",
             })),
             Ok(_) = fenced.wait_for(|is_fenced| *is_fenced) => {
                 Err(not_ready("the member is fenced"))
@@ -116,15 +113,15 @@ impl<D: Door> ClientGate<D> {
 
 impl<D: Door> Door for ClientGate<D> {
     fn call(&self, request: Request, deadline: Instant) -> BoxFuture<'_, Result<Response, Error>> {
-        let refuse = |reason: &str| Box::pin(ready(Err(not_ready(reason))));
+        let reject = |reason: &str| Box::pin(ready(Err(not_ready(reason))));
         let Some((service, fenced)) = self.service.get() else {
             return match &*self.readiness.borrow() {
-                Readiness::NotReady(reason) => refuse(reason),
-                Readiness::Ready => refuse("the member has just started"),
+                Readiness::NotReady(reason) => reject(reason),
+                Readiness::Ready => reject("the member has just started"),
             };
         };
         if *fenced.borrow() {
-            return refuse("the member is fenced");
+            return reject("the member is fenced");
         }
         match request {
             Request::Claim { claim, wait_ms } if wait_ms > 0 => {
@@ -169,13 +166,13 @@ fn not_ready(reason: &str) -> Error {
 pub struct Ports {
     pub gate: Arc<ClientGate>,
     pub client_tls: Option<Arc<ClientTls>>,
-    closing_to_clients: CancellationToken,
+    clients_token: CancellationToken,
     clients: Option<JoinHandle<()>>,
     others: Vec<JoinHandle<()>>,
 }
 
 impl Ports {
-    /// Binds the four ports, and serves all except the peer port, which opens with Raft and is returned.
+    /// Binds all four ports and serves three. Returns the peer listener, which is served once Raft starts.
     pub async fn open(
         member: &Arc<Member>,
         client_tls: Option<Arc<ClientTls>>,
@@ -184,10 +181,10 @@ impl Ports {
         serving: &CancellationToken,
     ) -> anyhow::Result<(TcpListener, Ports)> {
         let config = &member.config;
-        let at_client = bind_all(config, config.ports.client, "client").await?;
-        let at_admin = bind(config.internal, config.ports.admin, "admin").await?;
-        let at_peer = bind(config.internal, config.ports.peer, "peer").await?;
-        let at_health = bind_all(config, config.ports.health, "health").await?;
+        let client_listeners = bind_all(config, config.ports.client, "client").await?;
+        let admin_listener = bind(config.internal, config.ports.admin, "admin").await?;
+        let peer_listener = bind(config.internal, config.ports.peer, "peer").await?;
+        let health_listeners = bind_all(config, config.ports.health, "health").await?;
         let plain = |connections_max| Settings {
             security: Security::Plain,
             connections_max,
@@ -227,18 +224,18 @@ impl Ports {
             grace: CLIENT_GRACE,
             ..plain(CONNECTIONS_MAX)
         };
-        let of_operator = member.clone();
+        let admin_member = member.clone();
         let cluster_id = config.member.cluster_id.clone();
-        let in_use = admin_tls::server_config(&member.tls.current(), &cluster_id)
+        let initial = admin_tls::server_config(&member.tls.current(), &cluster_id)
             .map_err(anyhow::Error::msg)?;
         let admin_tls = Security::Tls(Arc::new(move || {
-            let tls = of_operator.tls.current();
+            let tls = admin_member.tls.current();
             let config = admin_tls::server_config(&tls, &cluster_id).unwrap_or_else(|error| {
                 tracing::warn!(
                     error,
-                    "the renewed certificates cannot be used for the admin port"
+                    "cannot use the reloaded certificates for the admin port"
                 );
-                in_use.clone()
+                initial.clone()
             });
             (config, tls.trust.clone())
         }));
@@ -254,27 +251,27 @@ impl Ports {
             },
         };
         let router = server::router(calls, config.member.incarnation, sites);
-        let closing_to_clients = serving.child_token();
+        let clients_token = serving.child_token();
         let clients = tokio::spawn(serve_all(
-            at_client,
+            client_listeners,
             router,
             client,
-            closing_to_clients.clone(),
+            clients_token.clone(),
         ));
-        // Others who can reach this port must not be able to keep the kubelet out.
+        // Other callers must not be able to starve the kubelet's probes.
         let health_settings = Settings {
             newest_first: true,
             ..plain(HEALTH_CONNECTIONS_MAX)
         };
         let others = vec![
             tokio::spawn(serve_all(
-                at_health,
+                health_listeners,
                 health::router(health),
                 health_settings,
                 serving.clone(),
             )),
             tokio::spawn(listen::serve(
-                at_admin,
+                admin_listener,
                 admin_router,
                 admin,
                 serving.clone(),
@@ -283,24 +280,24 @@ impl Ports {
         let ports = Ports {
             gate,
             client_tls,
-            closing_to_clients,
+            clients_token,
             clients: Some(clients),
             others,
         };
-        Ok((at_peer, ports))
+        Ok((peer_listener, ports))
     }
 
-    /// Accepts no more connections of clients, and ends each existing one after its last answer.
-    pub async fn close_to_clients(&mut self) {
-        self.closing_to_clients.cancel();
+    /// Stops accepting client connections, and closes each open one after its last response.
+    pub async fn drain_clients(&mut self) {
+        self.clients_token.cancel();
         if let Some(clients) = self.clients.take() {
             let _ = clients.await;
         }
     }
 
-    /// Waits until all ports are closed. Serving must have been cancelled before.
+    /// Waits until all ports are closed. The `serving` token must already be cancelled.
     pub async fn finish(mut self) {
-        self.close_to_clients().await;
+        self.drain_clients().await;
         for port in self.others {
             let _ = port.await;
         }
@@ -310,7 +307,7 @@ impl Ports {
 async fn bind(ip: IpAddr, port: u16, name: &str) -> anyhow::Result<TcpListener> {
     let address = SocketAddr::new(ip, port);
     let bound = match TcpListener::bind(address).await {
-        // If the kernel has no IPv6, the wildcard address is that of IPv4.
+        // Fall back to the IPv4 wildcard if the kernel has no IPv6.
         Err(error) if ip == Ipv6Addr::UNSPECIFIED && error.kind() != ErrorKind::AddrInUse => {
             TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await
         }
@@ -319,15 +316,15 @@ async fn bind(ip: IpAddr, port: u16, name: &str) -> anyhow::Result<TcpListener> 
     bound.with_context(|| format!("{name} port {address}"))
 }
 
-/// Binds a port that may be open at two addresses.
+/// Binds a port on the listen address, and on the second address if there is one.
 async fn bind_all(config: &Config, port: u16, name: &str) -> anyhow::Result<Vec<TcpListener>> {
     let mut bound = vec![bind(config.listen, port, name).await?];
     if let Some(ip) = config.also_listen {
         match bind(ip, port, name).await {
             Ok(listener) => bound.push(listener),
-            // Another program has the address, and would get requests that are meant for this store.
+            // Another process owns the address and would receive this store's requests.
             Err(error) if is_in_use(&error) => return Err(error),
-            Err(error) => tracing::debug!(%error, "a second address is not there"),
+            Err(error) => tracing::debug!(%error, "the second listen address is unavailable"),
         }
     }
     Ok(bound)
@@ -359,7 +356,7 @@ mod tests {
 
     const SOON: Duration = Duration::from_secs(20);
 
-    /// A service in which claims wait for ever, and everything else waits for a permit.
+    /// A service in which claims wait forever, and other requests wait for a permit.
     struct Slow(Semaphore);
 
     impl Door for Slow {
@@ -386,9 +383,9 @@ mod tests {
         }
     }
 
-    fn is_turned_away(answer: &Result<Response, Error>) -> bool {
+    fn is_not_ready(result: &Result<Response, Error>) -> bool {
         matches!(
-            answer,
+            result,
             Err(Error::Unavailable {
                 cause: UnavailableCause::NotReady,
                 ..
@@ -397,10 +394,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_stop_turns_away_who_waits_and_serves_who_runs_and_who_comes() {
+    async fn shutdown_rejects_waiting_claims_and_serves_other_requests() {
         let gate = ClientGate::<Slow>::default();
         let late = Instant::now() + SOON;
-        assert!(is_turned_away(&gate.call(get(), late).await), "no disk yet");
+        assert!(is_not_ready(&gate.call(get(), late).await), "no disk yet");
         let service = Arc::new(Slow(Semaphore::new(0)));
         gate.open(service.clone(), watch::channel(false).1);
         let claim: Claim = claim_of(&["q"], "c", 1);
@@ -410,7 +407,7 @@ mod tests {
         assert!(futures::poll!(&mut parked).is_pending());
         assert!(futures::poll!(&mut running).is_pending());
         gate.close_at(late);
-        assert!(is_turned_away(&parked.await));
+        assert!(is_not_ready(&parked.await));
         assert!(futures::poll!(&mut running).is_pending());
         service.0.add_permits(2);
         assert!(running.await.is_ok());
@@ -418,10 +415,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_member_whose_disk_is_refused_tells_clients_so() {
-        let said = Readiness::NotReady("the member is damaged".into());
+    async fn a_rejected_disk_is_reported_to_clients() {
+        let readiness_now = Readiness::NotReady("the member is damaged".into());
         let gate = ClientGate::<Slow> {
-            readiness: watch::channel(said).1,
+            readiness: watch::channel(readiness_now).1,
             ..ClientGate::default()
         };
         match gate.call(get(), Instant::now() + SOON).await {
@@ -432,11 +429,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_claim_waits_no_longer_than_the_member_serves() {
-        /// Answers with the requested wait as its reason.
+        /// Fails with the requested wait as its reason.
         struct Waits;
         impl Door for Waits {
-            fn call(&self, asked: Request, _: Instant) -> BoxFuture<'_, Result<Response, Error>> {
-                let Request::Claim { wait_ms, .. } = asked else {
+            fn call(&self, request: Request, _: Instant) -> BoxFuture<'_, Result<Response, Error>> {
+                let Request::Claim { wait_ms, .. } = request else {
                     unreachable!("only claims are made")
                 };
                 Box::pin(async move { Err(not_ready(&wait_ms.to_string())) })
@@ -446,8 +443,8 @@ mod tests {
         gate.open(Arc::new(Waits), watch::channel(false).1);
         let waits = async || {
             let (claim, wait_ms) = (claim_of(&["q"], "c", 1), 60_000);
-            let answer = gate.call(Request::Claim { claim, wait_ms }, Instant::now());
-            match answer.await {
+            let result = gate.call(Request::Claim { claim, wait_ms }, Instant::now());
+            match result.await {
                 Err(Error::Unavailable { reason, .. }) => reason.parse::<u64>(),
                 other => panic!("{other:?}"),
             }
@@ -460,7 +457,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_claim_whose_wait_a_stop_cuts_short_is_sent_to_another_member() {
+    async fn a_claim_cut_short_by_shutdown_is_retryable() {
         struct Empty;
         impl Door for Empty {
             fn call(&self, _: Request, _: Instant) -> BoxFuture<'_, Result<Response, Error>> {
@@ -475,12 +472,12 @@ mod tests {
         };
         assert!(claim(60_000).await.is_ok());
         gate.close_at(Instant::now());
-        assert!(is_turned_away(&claim(60_000).await));
+        assert!(is_not_ready(&claim(60_000).await));
         assert!(claim(0).await.is_ok());
     }
 
     #[tokio::test]
-    async fn a_fence_turns_away_who_comes_and_who_waits_until_it_is_taken_back() {
+    async fn a_fence_rejects_new_and_waiting_requests_until_it_is_lifted() {
         let gate = ClientGate::<Slow>::default();
         let late = Instant::now() + SOON;
         let (fence, fenced) = watch::channel(false);
@@ -490,8 +487,8 @@ mod tests {
         let mut parked = gate.call(Request::Claim { claim, wait_ms }, late);
         assert!(futures::poll!(&mut parked).is_pending());
         fence.send_replace(true);
-        assert!(is_turned_away(&parked.await));
-        assert!(is_turned_away(&gate.call(get(), late).await));
+        assert!(is_not_ready(&parked.await));
+        assert!(is_not_ready(&gate.call(get(), late).await));
         fence.send_replace(false);
         assert!(gate.call(get(), late).await.is_ok());
     }

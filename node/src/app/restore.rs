@@ -1,13 +1,13 @@
-//! `--restore`: fills a blank volume from a bucket, and reports what the volume then holds. The volume is for a
-//! member of a later incarnation, which becomes its cluster's only voter. The member neither votes nor serves.
+//! `--restore`: restores a blank volume from a bucket and reports its contents, without voting or serving. The member
+//! belongs to a later incarnation and becomes the only voter.
 //!
-//! | The volume is | Done |
+//! | Volume | Action |
 //! |---|---|
-//! | blank | restored, then reported; after a failure it stays blank, and unless refused it is retried |
-//! | the member's | reported, because the restore is done |
-//! | anything else, or damaged | reported as what it is; nothing is changed |
+//! | blank | restore and report; a failure leaves it blank, and is retried unless permanent |
+//! | this member's | report; the restore has already finished |
+//! | anything else, or damaged | report without changing it |
 //!
-//! The restore may be interrupted at any moment and repeated: the volume is blank until the last rename.
+//! The restore is safe to interrupt and repeat: the volume stays blank until the final rename.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -33,71 +33,70 @@ use storage::log::Geometry;
 use storage::rewrite::Successor;
 use storage::start::StartError;
 
-/// Pause before a retry. It doubles with every failure, up to the maximum.
-const RETRY_PAUSE_MIN: Duration = Duration::from_secs(1);
-const RETRY_PAUSE_MAX: Duration = Duration::from_secs(60);
-const REPORT_PAUSE: Duration = Duration::from_secs(1);
-/// The file with the `Note`. It is never deleted.
-const FACTS: &str = "facts.json";
+const BACKOFF_MIN: Duration = Duration::from_secs(1);
+const BACKOFF_MAX: Duration = Duration::from_secs(60);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+/// Never deleted.
+const RECEIPT_FILE: &str = "facts.json";
 
-/// A record of what the volume was filled with.
+/// Records what was restored onto the volume.
 #[derive(Serialize, Deserialize)]
-struct Note {
+struct Receipt {
     #[serde(flatten)]
     facts: Facts,
     #[serde(default)]
     is_claimed: bool,
 }
 
-/// Restores and reports. An error says nothing about the disk: the next attempt may succeed.
+/// An error is not a verdict on the disk, so a restart may succeed.
 pub async fn run(member: &Arc<Member>, order: &RestoreOrder) -> anyhow::Result<()> {
-    inspect::enter(member, restore_and_look(member, order).await)
+    inspect::report(member, restore_and_inspect(member, order).await)
 }
 
-async fn restore_and_look(member: &Member, order: &RestoreOrder) -> Result<Phase, StartError> {
+async fn restore_and_inspect(member: &Member, order: &RestoreOrder) -> Result<Phase, StartError> {
     let volume = &disk::open_volume(member).await?;
-    let mut pause = RETRY_PAUSE_MIN;
+    let mut backoff = BACKOFF_MIN;
     while disk::stamped(volume).await?.is_none() {
         member.enter(Phase::Blank);
-        let Err(error) = fill_noting(member, volume, order).await else {
+        let Err(error) = fill_with_progress(member, volume, order).await else {
             break;
         };
-        let is_refused = error.is_final();
-        tracing::warn!(%error, is_refused, "the restore has failed");
+        let is_permanent = error.is_final();
+        tracing::warn!(%error, is_permanent, "restore failed");
         let outlived_by = match &error {
             Error::Outlived { highest, .. } => (*highest).into(),
             _ => 0,
         };
         member.note_restore(v1::RestoreStatus {
             problem: error.to_string(),
-            refused: is_refused,
+            refused: is_permanent,
             outlived_by,
             ..v1::RestoreStatus::default()
         });
-        if is_refused {
+        if is_permanent {
             return Ok(Phase::Blank);
         }
-        tokio::time::sleep(pause).await;
-        pause = RETRY_PAUSE_MAX.min(2 * pause);
+        tokio::time::sleep(backoff).await;
+        backoff = BACKOFF_MAX.min(2 * backoff);
     }
-    let note = read_note(&folder(volume))?;
-    let phase = inspect::look(member, volume).await?;
+    let receipt = read_receipt(&restore_dir(volume))?;
+    let phase = inspect::inspect_volume(member, volume).await?;
     member.note_restore(v1::RestoreStatus {
-        facts: note.map(facts_message),
+        facts: receipt.map(facts_message),
         ..v1::RestoreStatus::default()
     });
     Ok(phase)
 }
 
-/// Fills the volume, and reports progress in the member's status, at most once per `REPORT_PAUSE`.
-async fn fill_noting(
+/// Runs `fill` and publishes its progress in the member's status.
+async fn fill_with_progress(
     member: &Member,
     volume: &Arc<Volume>,
     order: &RestoreOrder,
 ) -> Result<(), Error> {
     let noted = Noted::default();
     let mut progress = noted.watch();
-    let tell = async {
+    let report = async {
         loop {
             let now = progress.borrow_and_update().clone();
             member.note_restore(v1::RestoreStatus {
@@ -105,7 +104,7 @@ async fn fill_noting(
                 bytes_total: now.bytes_total,
                 ..v1::RestoreStatus::default()
             });
-            tokio::time::sleep(REPORT_PAUSE).await;
+            tokio::time::sleep(PROGRESS_INTERVAL).await;
             // The wait cannot fail, because `noted` outlives this loop.
             let _ = progress.changed().await;
         }
@@ -114,78 +113,78 @@ async fn fill_noting(
     let successor = disk::successor(&member.config, log);
     tokio::select! {
         filled = fill(volume, successor, order, &noted) => filled.map(drop),
-        never = tell => never,
+        never = report => never,
     }
 }
 
-/// Makes a blank volume that of the successor. The volume stays blank until this returns.
+/// Restores a blank volume for its new owner. The volume stays blank until this returns.
 pub async fn fill(
     volume: &Arc<Volume>,
     successor: Successor,
     order: &RestoreOrder,
     noted: &Noted,
 ) -> Result<Facts, Error> {
-    let folder = folder(volume);
+    let dir = restore_dir(volume);
     // An earlier attempt may have left files.
-    if_there(fs::remove_dir_all(&folder))?;
-    fs::create_dir(&folder)?;
+    if_there(fs::remove_dir_all(&dir))?;
+    fs::create_dir(&dir)?;
     let bucket = order.from.connect(&order.credentials).await?;
     let store = &order.wanted.lineage.cluster_id;
     let identity = &successor.identity;
-    let heir = lineage(&identity.cluster_id, identity.incarnation)?;
-    let is_claimed = order.claims_incarnation && claim(&bucket, store, &heir).await?;
+    let new_lineage = lineage(&identity.cluster_id, identity.incarnation)?;
+    let is_claimed = order.claims_incarnation && claim(&bucket, store, &new_lineage).await?;
     let reading = match order.claims_incarnation {
         true => None,
         false => begin_reading(&bucket, store).await,
     };
     let filled = async {
-        let mut restored = restore(&bucket, &order.wanted, &folder, noted).await?;
+        let mut restored = restore(&bucket, &order.wanted, &dir, noted).await?;
         if order.is_closed {
             restored.rescued.state.let_nobody_in();
         }
-        tracing::info!(facts = ?restored.facts, is_claimed, "the bucket is read");
-        let note = Note {
+        tracing::info!(facts = ?restored.facts, is_claimed, "downloaded the backup");
+        let receipt = Receipt {
             facts: restored.facts.clone(),
             is_claimed,
         };
-        write_note(&folder, &note)?;
+        write_receipt(&dir, &receipt)?;
         restored.settle(volume, successor).await?;
-        Ok::<_, Error>(note.facts)
+        Ok::<_, Error>(receipt.facts)
     };
     let filled = filled.await;
-    let reads_on = filled.as_ref().is_err_and(|error| !error.is_final());
+    let will_retry = filled.as_ref().is_err_and(|error| !error.is_final());
     if is_claimed
-        && !reads_on
-        && let Err(error) = has_read(&bucket, store, &heir).await
+        && !will_retry
+        && let Err(error) = has_read(&bucket, store, &new_lineage).await
     {
-        tracing::warn!(%error, "the backups are kept for up to a day longer");
+        tracing::warn!(%error, "cannot release the retention hold; it expires within a day");
     }
     if let Some(reading) = reading
         && let Err(error) = bucket.delete(&reading).await
     {
-        tracing::warn!(%error, "the backups are kept for up to a day longer");
+        tracing::warn!(%error, "cannot release the retention hold; it expires within a day");
     }
     filled
 }
 
-fn folder(volume: &Volume) -> PathBuf {
+fn restore_dir(volume: &Volume) -> PathBuf {
     volume.root().join(RESTORING)
 }
 
-fn write_note(folder: &Path, note: &Note) -> io::Result<()> {
-    let mut file = File::create_new(folder.join(FACTS))?;
-    file.write_all(&serde_json::to_vec_pretty(note)?)?;
+fn write_receipt(dir: &Path, receipt: &Receipt) -> io::Result<()> {
+    let mut file = File::create_new(dir.join(RECEIPT_FILE))?;
+    file.write_all(&serde_json::to_vec_pretty(receipt)?)?;
     file.sync_all()?;
-    File::open(folder)?.sync_all()
+    File::open(dir)?.sync_all()
 }
 
-/// Reads the note of a volume that was filled. Returns `None` if it was lost: a member does not need it.
-fn read_note(folder: &Path) -> io::Result<Option<Note>> {
-    let bytes = if_there(fs::read(folder.join(FACTS)))?;
+/// Returns `None` if the receipt is lost, which does not affect the member.
+fn read_receipt(dir: &Path) -> io::Result<Option<Receipt>> {
+    let bytes = if_there(fs::read(dir.join(RECEIPT_FILE)))?;
     Ok(bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok()))
 }
 
-fn facts_message(Note { facts, is_claimed }: Note) -> v1::RestoredFacts {
+fn facts_message(Receipt { facts, is_claimed }: Receipt) -> v1::RestoredFacts {
     v1::RestoredFacts {
         backup: facts.backup.to_string(),
         log_id: Some(log_id(facts.log_id)),

@@ -1,24 +1,23 @@
-//! `--rewrite-from`: gives the volume of a member to another one of a later incarnation, and reports what the
-//! volume then holds. The new member is its cluster's only voter, and neither votes nor serves yet. Recovery from
-//! a lost majority begins with this, on the member whose log reaches furthest.
+//! `--rewrite-from`: reassigns a volume to a member of a later incarnation and reports its contents, without voting or
+//! serving. The new member becomes the only voter. Recovery from quorum loss starts with this step, on the member with
+//! the most recent log.
 //!
-//! | The volume is | Done |
+//! | Volume | Action |
 //! |---|---|
-//! | the former member's | rewritten, then reported |
-//! | the new member's | reported, because the rewrite is done |
-//! | anything else, or damaged | reported as what it is; nothing is changed |
+//! | the former member's | rewrite and report |
+//! | the new member's | report; the rewrite has already finished |
+//! | anything else, or damaged | report without changing it |
 //!
-//! With `--rewrite-any`, the former member is the one that the stamp names, whatever its cluster and its
-//! claim were. The operator gives that order only for a volume that the user has named.
+//! With `--rewrite-any`, the former member is the one in the stamp, whatever its cluster and PVC. The operator uses it
+//! only for a volume that the user has named.
 //!
-//! The rewrite may be interrupted at any moment and repeated: until the switch, the former member can still
-//! start on the volume. If the disk is full, everything that can be rebuilt is deleted. If that is not
-//! enough, the process ends, to be started again.
+//! The rewrite is safe to interrupt and repeat: until the switch, the former member can still start. On a full disk, it
+//! deletes everything that can be rebuilt, and exits if that is not enough.
 
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
-use super::disk::{self, of_read, stamped};
+use super::disk::{self, classify_read_error, stamped};
 use super::inspect;
 use member::{Member, Phase};
 use storage::background::blocking;
@@ -32,13 +31,13 @@ use storage::snapshot::{Look, SnapshotHandle, Surveyed};
 use storage::start::{Decision, LogRead, StartError, begin_log, decide, facts_of, read_log};
 use storage::version::bounds;
 
-/// Rewrites and reports. Without `before`, any former member will do. An error says nothing about the disk:
-/// the next attempt may succeed.
+/// `before` is the former member's id, or `None` for any. An error is not a verdict on the disk, so a restart may
+/// succeed.
 pub async fn run(member: &Arc<Member>, before: Option<u64>) -> anyhow::Result<()> {
-    inspect::enter(member, rewrite_and_look(member, before).await)
+    inspect::report(member, rewrite_and_inspect(member, before).await)
 }
 
-async fn rewrite_and_look(member: &Member, before: Option<u64>) -> Result<Phase, StartError> {
+async fn rewrite_and_inspect(member: &Member, before: Option<u64>) -> Result<Phase, StartError> {
     let volume = &disk::open_volume(member).await?;
     let after = member.config.member.clone();
     let before = before.map(|before| Identity {
@@ -47,7 +46,7 @@ async fn rewrite_and_look(member: &Member, before: Option<u64>) -> Result<Phase,
         member_id: before,
         ..after.clone()
     });
-    let mut has_spared = false;
+    let mut has_freed_space = false;
     while let Some(home) = stamped(volume).await?
         && home.stamp().identity != after
     {
@@ -55,21 +54,21 @@ async fn rewrite_and_look(member: &Member, before: Option<u64>) -> Result<Phase,
             Some(before) => (home.stamp(), before.clone()),
             None => any_former(home.stamp(), &after)?,
         };
-        let former = Former::read(&home, stamp, &before).await?;
+        let former = FormerMember::read(&home, stamp, &before).await?;
         let base = former.snapshot();
-        match former.give_to(member, volume).await {
+        match former.rewrite_for(member, volume).await {
             Err(StartError::Io(full)) if full.kind() == ErrorKind::StorageFull => {
-                if has_spared || !make_room(home, base).await? {
-                    let reason = format!("the volume has no room for a second directory: {full}");
+                if has_freed_space || !delete_rebuildable_files(home, base).await? {
+                    let reason = format!("the volume has no space for a second directory: {full}");
                     return Err(io::Error::new(ErrorKind::StorageFull, reason).into());
                 }
-                has_spared = true;
+                has_freed_space = true;
             }
-            given => given?,
+            rewritten => rewritten?,
         }
     }
-    let phase = inspect::look(member, volume).await?;
-    // The old directory is deleted only after the new one was read completely.
+    let phase = inspect::inspect_volume(member, volume).await?;
+    // Delete the old directory only after the new one has been read in full.
     if let (Phase::Recovering, Some(home)) = (&phase, stamped(volume).await?) {
         disk::finish_switch(volume, &home).await?;
     }
@@ -77,17 +76,20 @@ async fn rewrite_and_look(member: &Member, before: Option<u64>) -> Result<Phase,
 }
 
 /// Deletes everything but the log and this snapshot. Returns false if there is nothing to delete.
-async fn make_room(home: Home, kept: Option<SnapshotHandle>) -> Result<bool, StartError> {
-    tracing::warn!("the disk is full: what can be had again is removed");
+async fn delete_rebuildable_files(
+    home: Home,
+    kept: Option<SnapshotHandle>,
+) -> Result<bool, StartError> {
+    tracing::warn!("the disk is full; deleting files that can be rebuilt");
     Ok(blocking(move || spare(&home, kept.as_ref())).await?)
 }
 
-/// Accepts whichever member of an earlier incarnation has left the volume, even one that was removed.
+/// Accepts any member of an earlier incarnation, even a removed one.
 fn any_former(mut stamp: Stamp, after: &Identity) -> Result<(Stamp, Identity), StartError> {
     let before = stamp.identity.clone();
     if before.incarnation >= after.incarnation {
         return Err(StartError::Damaged(format!(
-            "the volume is stamped with incarnation {}, which is not below {}: tokens only grow",
+            "the volume is stamped with incarnation {}, which is not below {}: lease tokens must keep increasing",
             before.incarnation, after.incarnation
         )));
     }
@@ -95,13 +97,13 @@ fn any_former(mut stamp: Stamp, after: &Identity) -> Result<(Stamp, Identity), S
     Ok((stamp, before))
 }
 
-fn nothing_to_give() -> StartError {
-    let reason = "the log holds no entry: there is nothing to begin a new incarnation with";
+fn empty_log() -> StartError {
+    let reason = "the log is empty, so it cannot seed a new incarnation";
     StartError::Damaged(reason.into())
 }
 
 /// The volume as the former member would start on it.
-struct Former {
+struct FormerMember {
     home: Home,
     incarnation: u16,
     read: LogRead<ReadOnlyDisk>,
@@ -109,8 +111,12 @@ struct Former {
     decision: Decision,
 }
 
-impl Former {
-    async fn read(home: &Home, stamp: Stamp, before: &Identity) -> Result<Former, StartError> {
+impl FormerMember {
+    async fn read(
+        home: &Home,
+        stamp: Stamp,
+        before: &Identity,
+    ) -> Result<FormerMember, StartError> {
         if let Some(difference) = stamp.identity.difference(before) {
             return Err(StartError::Damaged(difference));
         }
@@ -121,9 +127,9 @@ impl Former {
         let log = facts_of(&read).map_err(StartError::Damaged)?;
         let (surveyed, found) = disk::survey(home, before.lineage(), Look::Whole).await?;
         if log.range.last.is_none() && surveyed.is_empty() {
-            return Err(nothing_to_give());
+            return Err(empty_log());
         }
-        Ok(Former {
+        Ok(FormerMember {
             home: home.clone(),
             incarnation: before.incarnation,
             read,
@@ -132,30 +138,30 @@ impl Former {
         })
     }
 
-    /// The snapshot that the former member would start from, if it is one.
+    /// The snapshot that the former member would start from, if any.
     fn snapshot(&self) -> Option<SnapshotHandle> {
         let base = self.decision.base()?;
         disk::base_of(&self.surveyed, base)
     }
 
-    async fn give_to(self, member: &Member, volume: &Arc<Volume>) -> Result<(), StartError> {
+    async fn rewrite_for(self, member: &Member, volume: &Arc<Volume>) -> Result<(), StartError> {
         let geometry = self.home.stamp().log;
         let (options, hooks) = (LogOptions::default(), LogHooks::only_fatal(end_process()));
         let snapshot = self.snapshot();
         let started = begin_log(self.read, self.decision, options, hooks).await?;
         let replayed = replay(snapshot, started.log, self.incarnation, bounds()).await;
-        let replayed = replayed.map_err(|error| of_read("reading the former state", error))?;
-        let (rescued, payloads) = replayed.ok_or_else(nothing_to_give)?;
+        let replayed =
+            replayed.map_err(|error| classify_read_error("reading the former state", error))?;
+        let (rescued, payloads) = replayed.ok_or_else(empty_log)?;
         tracing::info!(
             last = %rescued.last,
             hash = %format_args!("{:032x}", rescued.state.hash()),
-            "the former member's state is read"
+            "loaded the former member's state"
         );
         let successor = disk::successor(&member.config, geometry);
-        let given = rewrite(volume, successor, rescued, payloads, end_process()).await;
-        given.map_err(|error| match error.kind() {
-            // These errors come from the former snapshot or log. Errors from writing the new directory may be gone
-            // at the next attempt.
+        let rewritten = rewrite(volume, successor, rescued, payloads, end_process()).await;
+        rewritten.map_err(|error| match error.kind() {
+            // These come from the former snapshot or log. Errors from writing the new directory may be transient.
             ErrorKind::InvalidData | ErrorKind::UnexpectedEof => {
                 StartError::Damaged(format!("reading the former state: {error}"))
             }

@@ -1,5 +1,5 @@
-//! Follows the rules of who may do what. When a store gets its first rules, waiting claims end, because nobody checked
-//! their tokens. When it loses its rules, connections that may lack a certificate end.
+//! Reacts when authorization is switched on or off. Enabling it rejects waiting claims, whose callers were never
+//! authenticated. Disabling it closes connections that may lack a client certificate.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ pub async fn run(mut rules: Rules, gate: Arc<ClientGate>, client_tls: Option<Arc
     while rules.changed().await.is_ok() {
         let has_rules = rules.borrow_and_update().is_some();
         match (had_rules, has_rules) {
-            (false, true) => gate.end_waits(),
+            (false, true) => gate.reject_waiting_claims(),
             (true, false) => client_tls.iter().for_each(|tls| tls.end_open()),
             _ => {}
         }

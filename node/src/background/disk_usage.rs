@@ -1,5 +1,5 @@
-//! Watches the disk. A member whose disk is nearly full reports that. The leader then refuses creates, while
-//! settles go on and free space. A log that fills up only slows creates down, unless no snapshot can free it.
+//! Monitors disk usage. When a member reports a nearly full disk, the leader rejects creates, while settles continue
+//! and free space. A filling log only throttles creates, unless no snapshot can truncate it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,21 +8,21 @@ use member::Member;
 use storage::log_store::LogStore;
 use storage::store::Store;
 
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Runs until it is aborted.
 pub async fn run(member: Arc<Member>, log: LogStore, store: Arc<Store>) {
-    let mut look = tokio::time::interval(LOOK_EVERY);
-    look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut interval = tokio::time::interval(POLL_INTERVAL);
+    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
-        look.tick().await;
+        interval.tick().await;
         match log.disk() {
             Ok(disk) => {
                 let payload_bytes = store.read(|state| state.payload_bytes());
                 let is_stuck = disk.is_high() && log.budget().is_stuck();
                 member.note_disk(disk, is_stuck || !disk.has_space_for(payload_bytes));
             }
-            Err(error) => tracing::warn!(%error, "the disk's free space is unknown"),
+            Err(error) => tracing::warn!(%error, "cannot read free disk space"),
         }
     }
 }

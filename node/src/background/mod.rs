@@ -1,10 +1,10 @@
-//! The background jobs of a member. They watch its disk and its certificates, notice its removal or a lost log,
-//! and keep it from leading while it is fenced or has not applied its log.
+//! A member's background jobs. They monitor disk usage and access rules, reload certificates, detect removal and log
+//! loss, and transfer leadership away from a fenced or lagging member.
 
-pub mod fence;
+pub mod access;
 pub mod disk_usage;
+pub mod fence;
+pub mod lagging_leader;
 pub mod lost_log;
 pub mod reload;
 pub mod removal;
-pub mod access;
-pub mod lagging_leader;

@@ -1,5 +1,4 @@
-//! Takes renewed certificates and tokens into use without a restart. While a new set is half written, the old one stays
-//! in use.
+//! Reloads certificates and tokens without a restart. The old set stays in use while a new one is half written.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,23 +9,20 @@ use server::callers::Callers;
 use server::client_tls::ClientTls;
 
 /// The kubelet renews mounted Secrets about once a minute.
-const LOOK_EVERY: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Looks for renewed certificates until it is dropped.
+/// Runs until it is dropped.
 pub async fn run(member: Arc<Member>, client_tls: Option<Arc<ClientTls>>, callers: Arc<Callers>) {
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         match member.tls.reload(&member.config.tls_dir) {
-            Ok(Reloaded::Changed) => tracing::info!("renewed certificates are in use"),
+            Ok(Reloaded::Changed) => tracing::info!("reloaded certificates"),
             Ok(Reloaded::Unchanged) => {}
-            Err(error) => tracing::warn!(%error, "renewed certificates are not usable yet"),
+            Err(error) => tracing::warn!(%error, "cannot reload certificates yet"),
         }
         callers.reload();
         if let Some(Err(error)) = client_tls.as_ref().map(|tls| tls.reload()) {
-            tracing::warn!(
-                error,
-                "the renewed certificate of the client port is not usable yet"
-            );
+            tracing::warn!(error, "cannot reload the client port's certificate yet");
         }
     }
 }

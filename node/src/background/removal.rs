@@ -1,16 +1,15 @@
-//! Notices that this member was removed: the committed configuration is uniform and does not contain it. The
-//! member then stamps a tombstone on its volume and never starts again.
+//! Detects this member's removal: the committed membership is not joint and does not contain it. The member then writes
+//! a tombstone to its volume and never starts again.
 //!
-//! Only a leader that removed itself notices this, because openraft sends a follower nothing more once a
-//! change removes it. A removed follower is harmless without a tombstone: every member that it asks for a
-//! vote has a longer log.
+//! Only a leader that removed itself detects this, because openraft stops replicating to a removed follower. Such a
+//! follower is harmless without a tombstone: every member it asks for a vote has a longer log.
 //!
-//! Absence alone proves nothing, because a new member is not yet part of any configuration that it knows.
-//! Only a member that has seen itself in a configuration can be removed.
+//! A new member is also absent from every membership it knows, so only one that has seen itself in a membership counts
+//! as removed.
 
 use raft::consensus::Consensus;
 
-/// Returns once the removal is committed; never returns for a member that stays.
+/// Resolves once the removal is committed.
 pub async fn removed(consensus: Consensus, member_id: u64) {
     let mut was_in = false;
     let mut watch = consensus.watch_standing();

@@ -1,5 +1,5 @@
-//! `taskstore` as its next version, for tests of rolling updates. No release image contains it: no released
-//! version can open a store that has reached this program's feature level.
+//! Simulates the next version of `taskstore`, for rolling upgrade tests. Release images omit it, because no release can
+//! open a store at its feature level.
 
 use std::process::ExitCode;
 
@@ -8,7 +8,7 @@ use state::command::Command;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Stands for something new in a request: tasks of this kind start at the next feature level.
+/// Stands in for a new feature: tasks of this kind require the next feature level.
 const NEW_KIND: &str = "of-the-next-version";
 
 fn main() -> ExitCode {
