@@ -1,5 +1,4 @@
-//! Runs the commands of the manual that need no Kubernetes, with bash, curl and jq. Each page has a store of its own,
-//! which `taskstore dev` serves.
+//! Runs the manual's `sh dev` examples with bash, curl and jq, each page against its own `taskstore dev`.
 
 use std::fs;
 use std::net::TcpListener;
@@ -10,24 +9,24 @@ use std::process::{Child, Command, Stdio};
 mod docs;
 
 const TASKSTORE: &str = env!("CARGO_BIN_EXE_taskstore");
-/// Limit for the commands of one page.
-const SECONDS_MAX: &str = "120";
+/// Per page.
+const TIMEOUT_SECONDS: &str = "120";
 const READY: &str =
     "curl -s --retry 100 --retry-all-errors --retry-delay 1 -f localhost:7403/ready\n";
 
-/// A member that ends when it is dropped.
+/// Killed on drop.
 struct Store(Child);
 
 impl Drop for Store {
     fn drop(&mut self) {
-        // Both calls fail if the member has already ended. The page has failed then, too.
+        // Both calls fail if the member has already exited, but then the page has failed too.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
 #[test]
-fn what_the_pages_show_works_against_one_member() {
+fn the_manuals_examples_work_against_a_dev_store() {
     let pages = pages();
     let mut runs = 0;
     for page in &pages {
@@ -52,7 +51,7 @@ fn pages() -> Vec<PathBuf> {
 }
 
 fn run(page: &Path, script: &str) {
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let (client, health) = (free_port(), free_port());
     let ports = [
         ("localhost:7400", format!("localhost:{client}")),
@@ -61,33 +60,33 @@ fn run(page: &Path, script: &str) {
     let store = Command::new(TASKSTORE)
         .args(["dev", "--data-dir", "taskstore-data"])
         .args(["--client-port", &client, "--health-port", &health])
-        .current_dir(folder.path())
+        .current_dir(dir.path())
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn();
     let _store = Store(store.expect("taskstore starts"));
-    let file = folder.path().join("page.sh");
+    let file = dir.path().join("page.sh");
     let script = docs::rewritten(&format!("{READY}{script}"), &ports);
     fs::write(&file, script).expect("written");
 
-    let programs = Path::new(TASKSTORE).parent().map(Path::to_path_buf);
-    let known = std::env::var_os("PATH").unwrap_or_default();
-    let path = std::env::join_paths(programs.into_iter().chain(std::env::split_paths(&known)));
-    let ended = Command::new("timeout")
-        .args(["--kill-after=5", SECONDS_MAX, "bash", "-x", "page.sh"])
-        .current_dir(folder.path())
-        .env("PATH", path.expect("folders of a split PATH"))
+    let bin_dir = Path::new(TASKSTORE).parent().map(Path::to_path_buf);
+    let inherited = std::env::var_os("PATH").unwrap_or_default();
+    let path = std::env::join_paths(bin_dir.into_iter().chain(std::env::split_paths(&inherited)));
+    let output = Command::new("timeout")
+        .args(["--kill-after=5", TIMEOUT_SECONDS, "bash", "-x", "page.sh"])
+        .current_dir(dir.path())
+        .env("PATH", path.expect("PATH entries can be joined again"))
         .env("TASKSTORE_ENDPOINTS", format!("127.0.0.1:{client}"))
         .stdin(Stdio::null())
         .output()
         .expect("bash starts");
     assert!(
-        ended.status.success(),
+        output.status.success(),
         "{} ({}):\n{}{}",
         page.display(),
-        ended.status,
-        String::from_utf8_lossy(&ended.stdout),
-        String::from_utf8_lossy(&ended.stderr)
+        output.status,
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr)
     );
 }
 

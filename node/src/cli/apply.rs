@@ -1,7 +1,7 @@
-//! `taskstore apply`: makes the queues and schedules of a store what a file says.
+//! `taskstore apply`: applies queue settings and schedules from YAML files.
 
 mod file;
-mod others;
+mod prune;
 mod schedule;
 
 use std::collections::BTreeMap;
@@ -14,105 +14,104 @@ use prost::{Message, Name};
 
 use self::file::{Document, Entries};
 use self::schedule::Schedule;
-use super::queue::Wanted;
 use super::connection::{ClientOptions, Session};
+use super::queue::QueueSettings;
 
 #[derive(Debug, Clone, Args)]
 pub struct ApplyArgs {
     #[command(flatten)]
     pub common: ClientOptions,
-    /// File in YAML, or `-` for the standard input. May be given more than once.
+    /// YAML file, or `-` for stdin. Repeatable.
     #[arg(long = "file", short, value_name = "FILE", required = true)]
     pub files: Vec<PathBuf>,
-    /// Prints what would change, and changes nothing.
+    /// Print the changes without applying them.
     #[arg(long)]
     pub dry_run: bool,
-    /// Also takes the rules of all queues back that no file names, and deletes all such schedules. A file without
-    /// `schedules:` leaves all schedules alone, and one without `queues:` all queues.
+    /// Also reset queues and delete schedules that are not in any file. Queues are pruned only if a file has `queues:`,
+    /// and schedules only if one has `schedules:`.
     #[arg(long)]
     pub prune: bool,
 }
 
-/// Prints what has changed. The exit code is 1 if the store refuses anything.
 pub async fn run(args: ApplyArgs) -> anyhow::Result<ExitCode> {
-    let wanted = read_all(&args.files)?;
-    let apply = async |store: &Session| apply(store, &args, &wanted).await;
+    let desired = read_all(&args.files)?;
+    let apply = async |store: &Session| apply(store, &args, &desired).await;
     args.common.run(apply).await
 }
 
 /// The queues and schedules of all files, by name.
 #[derive(Default)]
-struct All {
-    /// `None` if no document has any.
-    queues: Option<BTreeMap<String, Wanted>>,
+struct Desired {
+    /// `None` if no document has this section.
+    queues: Option<BTreeMap<String, QueueSettings>>,
     schedules: Option<BTreeMap<String, Schedule>>,
 }
 
-/// Looks at everything before the first change, so that a mistake anywhere keeps all of it from being applied.
-async fn apply(store: &Session, args: &ApplyArgs, all: &All) -> anyhow::Result<()> {
-    let passes: &[bool] = match args.dry_run {
+/// Starts with a dry run, so that an invalid entry anywhere prevents all changes.
+async fn apply(store: &Session, args: &ApplyArgs, desired: &Desired) -> anyhow::Result<()> {
+    let phases: &[bool] = match args.dry_run {
         true => &[true],
         false => &[true, false],
     };
-    for dry_run in passes {
-        let teller = (*dry_run == args.dry_run).then_some(store);
-        for (name, wanted) in all.queues.iter().flatten() {
-            let applied = wanted.apply(store, name, *dry_run).await;
-            tell(&format!("queue {name}"), applied, teller)?;
+    for dry_run in phases {
+        let output = (*dry_run == args.dry_run).then_some(store);
+        for (name, settings) in desired.queues.iter().flatten() {
+            let applied = settings.apply(store, name, *dry_run).await;
+            report(&format!("queue {name}"), applied, output)?;
         }
-        for (name, schedule) in all.schedules.iter().flatten() {
+        for (name, schedule) in desired.schedules.iter().flatten() {
             let applied = schedule.apply(store, name, *dry_run).await;
-            tell(&format!("schedule {name}"), applied, teller)?;
+            report(&format!("schedule {name}"), applied, output)?;
         }
     }
-    for other in others::find(store, all).await? {
+    for unmanaged in prune::find(store, desired).await? {
         if args.prune && !args.dry_run {
-            let removed = other.remove(store).await;
-            removed.with_context(|| other.to_string())?;
+            let removed = unmanaged.remove(store).await;
+            removed.with_context(|| unmanaged.to_string())?;
         }
-        other.tell(args.prune);
+        unmanaged.report(args.prune);
     }
     Ok(())
 }
 
-/// Prints the changes to something, or names it in the error.
-fn tell<M: Message + Name>(
+/// Prints the changes to `name`, or adds `name` to the error.
+fn report<M: Message + Name>(
     name: &str,
     applied: anyhow::Result<(M, Vec<String>)>,
-    teller: Option<&Session>,
+    output: Option<&Session>,
 ) -> anyhow::Result<()> {
     let (after, changes) = applied.with_context(|| name.to_owned())?;
-    if let Some(store) = teller {
+    if let Some(store) = output {
         store.print_changes(name, &after, &changes);
     }
     Ok(())
 }
 
-fn read_all(files: &[PathBuf]) -> anyhow::Result<All> {
-    let mut all = All::default();
+fn read_all(files: &[PathBuf]) -> anyhow::Result<Desired> {
+    let mut desired = Desired::default();
     for file in files {
         for document in read(file)? {
-            add("queue", document.queues, &mut all.queues)?;
-            add("schedule", document.schedules, &mut all.schedules)?;
+            add("queue", document.queues, &mut desired.queues)?;
+            add("schedule", document.schedules, &mut desired.schedules)?;
         }
     }
-    Ok(all)
+    Ok(desired)
 }
 
 fn add<T>(
     what: &str,
     entries: Option<Entries<T>>,
-    all: &mut Option<BTreeMap<String, T>>,
+    desired: &mut Option<BTreeMap<String, T>>,
 ) -> anyhow::Result<()> {
     let Some(entries) = entries else {
         return Ok(());
     };
-    let all = all.get_or_insert_default();
+    let desired = desired.get_or_insert_default();
     for (name, entry) in entries.0 {
-        if all.contains_key(&name) {
-            bail!("{what} {name} is in two documents");
+        if desired.contains_key(&name) {
+            bail!("{what} {name} is defined in more than one document");
         }
-        all.insert(name, entry);
+        desired.insert(name, entry);
     }
     Ok(())
 }

@@ -1,5 +1,4 @@
-//! `taskstore backup`: shows and manages the backups in a bucket without a cluster, and orders a new one from a
-//! member.
+//! `taskstore backup`: manages the backups in a bucket. Only `create` needs a running member.
 
 mod args;
 mod show;
@@ -11,10 +10,10 @@ use serde_json::json;
 use taskstore_api::{admin, v1};
 
 use self::args::{Action, Create, Prune};
-pub use self::args::{BucketArgs, BackupArgs};
+pub use self::args::{BackupArgs, BucketArgs};
 pub use self::show::restored;
-use super::drill::in_scratch;
-use super::output::tell;
+use super::output::print_json_or;
+use super::test_restore::in_scratch;
 use backup::bucket::Bucket;
 use backup::check::check;
 use backup::delete::{delete, prune};
@@ -29,26 +28,25 @@ use service::clock::now_ms;
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
 
-/// Runs one action and prints its answer.
 pub async fn run(args: BackupArgs) -> anyhow::Result<ExitCode> {
-    let (at, is_json) = (args.at, args.json);
+    let (bucket_args, is_json) = (args.bucket_args, args.json);
     match args.action {
-        Action::Create(ordered) => create(&at, &ordered, is_json).await?,
+        Action::Create(args) => create(&bucket_args, &args, is_json).await?,
         Action::List => {
             let mut all = Vec::new();
-            for archive in among(&open(&at).await?, &at).await? {
+            for archive in matching_archives(&open(&bucket_args).await?, &bucket_args).await? {
                 let listed = backups(&archive).await?;
                 all.push((archive.lineage, listed));
             }
             show::listed(is_json, &all);
         }
         Action::Inspect { name } => {
-            let (archive, name) = meant(&at, &name).await?;
-            // A manifest is for programs.
-            tell(true, &read_manifest(&archive, &name).await?, || {});
+            let (archive, name) = find_backup(&bucket_args, &name).await?;
+            // A manifest has no text form.
+            print_json_or(true, &read_manifest(&archive, &name).await?, || {});
         }
         Action::Verify { name, with_log } => {
-            let (archive, name) = meant(&at, &name).await?;
+            let (archive, name) = find_backup(&bucket_args, &name).await?;
             let manifest = verify(&archive, &name, &Noted::default()).await?;
             let reached = match with_log {
                 true => {
@@ -59,58 +57,67 @@ pub async fn run(args: BackupArgs) -> anyhow::Result<ExitCode> {
             };
             show::verified(is_json, &manifest, reached);
         }
-        Action::Drill { scratch_dir } => {
-            let archive = only(&at).await?;
+        Action::TestRestore { scratch_dir } => {
+            let archive = single_archive(&bucket_args).await?;
             let drilled = in_scratch(&archive, &scratch_dir).await?;
-            show::drilled(is_json, &drilled);
+            show::restore_tested(is_json, &drilled);
         }
         Action::Export { name, file } => {
-            let (archive, name) = meant(&at, &name).await?;
+            let (archive, name) = find_backup(&bucket_args, &name).await?;
             let manifest = download(&archive, &name, &file, &Noted::default()).await?;
             show::verified(is_json, &manifest, None);
         }
         Action::Delete { name } => {
-            let (archive, name) = meant(&at, &name).await?;
+            let (archive, name) = find_backup(&bucket_args, &name).await?;
             delete(&archive, &name).await?;
             print_deleted(is_json, &[name]);
         }
-        Action::Prune(asked) => {
-            let archive = only(&at).await?;
-            let pruned = prune(&archive, &keep(asked)?, now_ms()).await?;
+        Action::Prune(args) => {
+            let archive = single_archive(&bucket_args).await?;
+            let pruned = prune(&archive, &keep(args)?, now_ms()).await?;
             if pruned.is_put_off {
-                bail!("a restore of this store began within the last day, and may still read");
+                bail!(
+                    "cannot prune: a restore started within the last day and may still be reading the backups"
+                );
             }
             print_deleted(is_json, &pruned.deleted);
         }
         Action::Check { cluster } => {
-            let bucket = open(&at).await?;
-            let cluster = at.cluster_id.as_deref().unwrap_or(&cluster);
-            let lineage = lineage(cluster, at.incarnation.unwrap_or(1))?;
+            let bucket = open(&bucket_args).await?;
+            let cluster = bucket_args.cluster_id.as_deref().unwrap_or(&cluster);
+            let lineage = lineage(cluster, bucket_args.incarnation.unwrap_or(1))?;
             let unique = uuid::Uuid::new_v4().simple().to_string();
             check(&Archive { bucket, lineage }, &unique).await?;
-            let print = || println!("backups can be written here");
-            tell(is_json, &json!({ "fit": true }), print);
+            let print = || println!("the destination is writable");
+            print_json_or(is_json, &json!({ "fit": true }), print);
         }
     }
     Ok(ExitCode::SUCCESS)
 }
 
-async fn open(at: &BucketArgs) -> anyhow::Result<Bucket> {
-    Ok(at.destination()?.connect(&at.credentials()).await?)
+async fn open(bucket_args: &BucketArgs) -> anyhow::Result<Bucket> {
+    Ok(bucket_args
+        .destination()?
+        .connect(&bucket_args.credentials())
+        .await?)
 }
 
 fn print_deleted(is_json: bool, names: &[BackupName]) {
-    tell(is_json, &json!({ "deleted": names }), || match names {
+    print_json_or(is_json, &json!({ "deleted": names }), || match names {
         [] => eprintln!("nothing to delete"),
         _ => names.iter().for_each(|name| println!("{name} deleted")),
     });
 }
 
-async fn create(at: &BucketArgs, create: &Create, is_json: bool) -> anyhow::Result<()> {
-    let request = create.request(at.destination()?)?;
+async fn create(bucket_args: &BucketArgs, create: &Create, is_json: bool) -> anyhow::Result<()> {
+    let request = create.request(bucket_args.destination()?)?;
     let mut client = admin::connect(&create.admin, &create.server_name, create.tls()?).await?;
-    let mut stream = client.backup(request).await.map_err(refused)?.into_inner();
-    while let Some(progress) = stream.message().await.map_err(refused)? {
+    let mut stream = client
+        .backup(request)
+        .await
+        .map_err(status_error)?
+        .into_inner();
+    while let Some(progress) = stream.message().await.map_err(status_error)? {
         match &progress.facts {
             Some(facts) if progress.phase() == v1::BackupPhase::Done => {
                 show::created(is_json, facts);
@@ -127,61 +134,75 @@ async fn create(at: &BucketArgs, create: &Create, is_json: bool) -> anyhow::Resu
             }
         }
     }
-    bail!("the member ended before the backup was complete")
+    bail!("the member closed the stream before the backup completed")
 }
 
-fn refused(status: tonic::Status) -> anyhow::Error {
+fn status_error(status: tonic::Status) -> anyhow::Error {
     anyhow!("{}", status.message())
 }
 
-fn keep(asked: Prune) -> anyhow::Result<Keep> {
-    if asked.keep_count.is_none() && asked.keep_days.is_none() {
-        bail!("keep-count or keep-days is required");
+fn keep(args: Prune) -> anyhow::Result<Keep> {
+    if args.keep_count.is_none() && args.keep_days.is_none() {
+        bail!("--keep-count or --keep-days is required");
     }
-    let in_use = asked.in_use.iter().map(|name| BackupName::parse(name));
+    let in_use = args.in_use.iter().map(|name| BackupName::parse(name));
     Ok(Keep {
-        count: asked.keep_count,
-        age_ms: asked.keep_days.map(|days| days.saturating_mul(DAY_MS)),
+        count: args.keep_count,
+        age_ms: args.keep_days.map(|days| days.saturating_mul(DAY_MS)),
         in_use: in_use.collect::<Result<_, _>>()?,
     })
 }
 
-/// Returns the only archive in the bucket that has something of this name, and the parsed name.
-async fn meant(at: &BucketArgs, name: &str) -> anyhow::Result<(Archive, BackupName)> {
-    let bucket = open(at).await?;
+/// Finds the one archive that has a backup with this name.
+async fn find_backup(
+    bucket_args: &BucketArgs,
+    name: &str,
+) -> anyhow::Result<(Archive, BackupName)> {
+    let bucket = open(bucket_args).await?;
     let name = BackupName::parse(name)?;
     let mut found = Vec::new();
-    for archive in among(&bucket, at).await? {
+    for archive in matching_archives(&bucket, bucket_args).await? {
         if !bucket.objects(&archive.backup(&name)).await?.is_empty() {
             found.push(archive);
         }
     }
-    Ok((one(found, &format!("a backup named {name}"))?, name))
+    Ok((exactly_one(found, &format!("a backup named {name}"))?, name))
 }
 
-/// Returns the only archive that the arguments can mean.
-pub async fn only(at: &BucketArgs) -> anyhow::Result<Archive> {
-    one(among(&open(at).await?, at).await?, "backups")
+pub async fn single_archive(bucket_args: &BucketArgs) -> anyhow::Result<Archive> {
+    exactly_one(
+        matching_archives(&open(bucket_args).await?, bucket_args).await?,
+        "backups",
+    )
 }
 
-/// Returns all archives that the arguments can mean.
-async fn among(bucket: &Bucket, at: &BucketArgs) -> anyhow::Result<Vec<Archive>> {
+/// Filters the bucket's archives by `--cluster-id` and `--incarnation`.
+async fn matching_archives(
+    bucket: &Bucket,
+    bucket_args: &BucketArgs,
+) -> anyhow::Result<Vec<Archive>> {
     let mut found = archives(bucket).await?;
-    if let Some(id) = &at.cluster_id {
+    if let Some(id) = &bucket_args.cluster_id {
         found.retain(|archive| archive.lineage.cluster_id == *id);
     }
-    if let Some(number) = at.incarnation {
+    if let Some(number) = bucket_args.incarnation {
         found.retain(|archive| archive.lineage.incarnation == number);
     }
     Ok(found)
 }
 
-fn one(mut found: Vec<Archive>, what: &str) -> anyhow::Result<Archive> {
+fn exactly_one(mut found: Vec<Archive>, what: &str) -> anyhow::Result<Archive> {
     if found.len() > 1 {
-        let names: Vec<String> = found.iter().map(|one| one.lineage.to_string()).collect();
+        let names: Vec<String> = found
+            .iter()
+            .map(|exactly_one| exactly_one.lineage.to_string())
+            .collect();
         let names = names.join(", ");
-        bail!("several hold {what}: {names}; choose by --cluster-id and --incarnation");
+        bail!(
+            "several stores have {what}: {names}; select one with --cluster-id and --incarnation"
+        );
     }
-    let only = found.pop();
-    only.with_context(|| format!("the bucket does not hold {what}"))
+    found
+        .pop()
+        .with_context(|| format!("the bucket does not contain {what}"))
 }

@@ -1,4 +1,4 @@
-//! The commands that talk to a store: where it is, and how they print what it answers.
+//! What the client commands share: connection options, API calls and printing of responses.
 
 use std::net::Ipv6Addr;
 use std::path::PathBuf;
@@ -14,22 +14,20 @@ use taskstore_api::{
 };
 use tonic::Code;
 
-use super::output::tell;
+use super::output::print_json_or;
 use server::json::Shown;
 use server::protocol;
 
-/// The place in the help of the options that all actions share: behind those of the action.
-const LAST: usize = 900;
-/// Client port of a member, if an endpoint names none.
-const PORT: u16 = 7400;
-/// Longest wait for an answer: long enough for an election, short enough for a person.
+/// Lists shared flags after those of the subcommand.
+const SHARED_FLAGS_ORDER: usize = 900;
+const DEFAULT_PORT: u16 = 7400;
+/// Long enough for a leader election, short enough for interactive use.
 const DEADLINE: Duration = Duration::from_secs(10);
-/// How long a store may be unreachable: long enough for one that just starts.
-const REACH_PATIENCE: Duration = Duration::from_millis(1_500);
-/// Items in one page of a list.
+/// Long enough for a store that is just starting.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(1_500);
 pub const PAGE_SIZE: u32 = v1::bounds::LIST_PAGE_SIZE_MAX as u32;
 
-/// The arguments of a command that does one of several things in a store.
+/// A client command with subcommands.
 #[derive(Debug, Clone, Args)]
 pub struct ClientArgs<A: Subcommand> {
     #[command(flatten)]
@@ -39,17 +37,15 @@ pub struct ClientArgs<A: Subcommand> {
 }
 
 impl<A: Subcommand> ClientArgs<A> {
-    /// Runs the action. The exit code is 1 if the store refuses it.
     pub async fn run(
         self,
-        act: impl AsyncFnOnce(&Session, A) -> anyhow::Result<()>,
+        command: impl AsyncFnOnce(&Session, A) -> anyhow::Result<()>,
     ) -> anyhow::Result<ExitCode> {
-        let act = async |store: &Session| act(store, self.action).await;
-        self.common.run(act).await
+        let command = async |store: &Session| command(store, self.action).await;
+        self.common.run(command).await
     }
 }
 
-/// Options that the commands for tasks, queues and records share.
 #[derive(Debug, Clone, Args)]
 pub struct ClientOptions {
     /// Namespace of the queues, tasks and records.
@@ -57,22 +53,21 @@ pub struct ClientOptions {
         long,
         short,
         global = true,
-        display_order = LAST,
+        display_order = SHARED_FLAGS_ORDER,
         default_value = "default",
         env = "TASKSTORE_NAMESPACE"
     )]
     pub namespace: String,
-    /// Prints the answer in the JSON format of the HTTP API.
-    #[arg(long, global = true, display_order = LAST)]
+    /// Print the response as JSON, in the format of the HTTP API.
+    #[arg(long, global = true, display_order = SHARED_FLAGS_ORDER)]
     pub json: bool,
     #[command(flatten, next_help_heading = "Connection options")]
     pub connection: Connection,
 }
 
-/// How to reach a store.
 #[derive(Debug, Clone, Args)]
 pub struct Connection {
-    /// Client port of a member. May be given more than once, or separated by commas.
+    /// Client address of a member. Repeat the flag or separate addresses with commas.
     #[arg(
         long = "endpoint",
         value_name = "HOST:PORT",
@@ -82,10 +77,10 @@ pub struct Connection {
         env = "TASKSTORE_ENDPOINTS"
     )]
     pub endpoints: Vec<String>,
-    /// File with the CA that signed the store's certificate, in PEM. Without it TLS is not used.
+    /// PEM file with the CA that signed the store's certificate. Enables TLS.
     #[arg(long, value_name = "FILE", global = true, env = "TASKSTORE_CA_FILE")]
     pub ca_file: Option<PathBuf>,
-    /// The name in the store's certificate, if it is not the endpoint's host.
+    /// Server name to verify in the store's certificate, if it differs from the endpoint's host.
     #[arg(
         long,
         value_name = "NAME",
@@ -93,7 +88,7 @@ pub struct Connection {
         env = "TASKSTORE_SERVER_NAME"
     )]
     pub server_name: Option<String>,
-    /// File with your certificate, in PEM, for a store that requires client certificates.
+    /// PEM file with the client certificate, for mutual TLS.
     #[arg(
         long,
         value_name = "FILE",
@@ -101,45 +96,49 @@ pub struct Connection {
         env = "TASKSTORE_CERTIFICATE_FILE"
     )]
     pub certificate_file: Option<PathBuf>,
-    /// File with the key of your certificate, in PEM.
+    /// PEM file with the private key of the client certificate.
     #[arg(long, value_name = "FILE", global = true, env = "TASKSTORE_KEY_FILE")]
     pub key_file: Option<PathBuf>,
-    /// File with your token, for a store with rules of who may do what. The token is only sent with TLS, or to this
-    /// machine.
+    /// File with a bearer token. The token is sent only over TLS or to a loopback address.
     #[arg(long, value_name = "FILE", global = true, env = "TASKSTORE_TOKEN_FILE")]
     pub token_file: Option<PathBuf>,
 }
 
 impl Connection {
-    /// Returns a client of the store. If no member can be reached, the error says what to do.
     pub async fn client(&self) -> anyhow::Result<TaskStoreClient> {
-        let endpoints = self.endpoints()?;
+        let endpoints = self.reachable_endpoints().await?;
         let mut client = TaskStoreClient::connect(&endpoints)?.with_deadline(DEADLINE);
         if let Some(file) = &self.token_file {
             client = client.with_token_file(file);
         }
-        let reached = endpoints.reach(REACH_PATIENCE).await;
-        reached.map_err(|error| {
-            anyhow!(
-                "{error}\nStart a store with `taskstore dev`, or name yours with --endpoint; a store with TLS \
-                 needs --ca-file, too."
-            )
-        })?;
         Ok(client)
     }
 
-    pub fn endpoints(&self) -> anyhow::Result<Endpoints> {
+    /// Fails with a hint if no member accepts a connection.
+    pub async fn reachable_endpoints(&self) -> anyhow::Result<Endpoints> {
+        let endpoints = self.endpoints()?;
+        let reached = endpoints.reach(CONNECT_TIMEOUT).await;
+        reached.map_err(|error| {
+            anyhow!(
+                "{error}\nStart a store with `taskstore dev`, or set --endpoint. A store with TLS also \
+                 needs --ca-file."
+            )
+        })?;
+        Ok(endpoints)
+    }
+
+    fn endpoints(&self) -> anyhow::Result<Endpoints> {
         let identity = match (&self.certificate_file, &self.key_file) {
             (None, None) => None,
             (Some(certificate), Some(key)) => Some(Identity {
                 certificate: Pem::File(certificate.clone()),
                 key: Pem::File(key.clone()),
             }),
-            _ => anyhow::bail!("a certificate file and its key file must be given together"),
+            _ => anyhow::bail!("--certificate-file and --key-file must be used together"),
         };
         let trust = match &self.ca_file {
             None if identity.is_some() => {
-                anyhow::bail!("a certificate file needs a CA file: without it there is no TLS")
+                anyhow::bail!("--certificate-file requires --ca-file, which enables TLS")
             }
             None => Trust::Plain,
             Some(file) => Trust::Tls {
@@ -158,16 +157,14 @@ impl Connection {
     }
 }
 
-/// A store, and how its answers are printed.
+/// A connected client, with the namespace and the output format.
 pub struct Session {
     pub client: TaskStoreClient,
     pub namespace: String,
-    /// Whether programs read the output, and not people.
     pub is_json: bool,
 }
 
 impl ClientOptions {
-    /// Connects to the store. If no member can be reached, the error says what to do.
     pub async fn session(&self) -> anyhow::Result<Session> {
         Ok(Session {
             client: self.connection.client().await?,
@@ -176,19 +173,19 @@ impl ClientOptions {
         })
     }
 
-    /// Connects and runs a command. The exit code is 1 if the store refuses. For people, an error may say more than
-    /// what the store has refused.
+    /// Connects and runs a command. Exits with 1 if the store rejects a request. Only text output includes the error's
+    /// context.
     pub async fn run(
         &self,
-        act: impl AsyncFnOnce(&Session) -> anyhow::Result<()>,
+        command: impl AsyncFnOnce(&Session) -> anyhow::Result<()>,
     ) -> anyhow::Result<ExitCode> {
-        let Err(error) = act(&self.session().await?).await else {
+        let Err(error) = command(&self.session().await?).await else {
             return Ok(ExitCode::SUCCESS);
         };
-        let says_more = !self.json && error.chain().len() > 1;
+        let has_context = !self.json && error.chain().len() > 1;
         match error.downcast_ref::<CallError>() {
-            Some(refusal) if !says_more => {
-                print_error(refusal, self.json);
+            Some(rejection) if !has_context => {
+                print_error(rejection, self.json);
                 Ok(ExitCode::FAILURE)
             }
             _ => Err(error),
@@ -197,20 +194,25 @@ impl ClientOptions {
 }
 
 impl Session {
-    /// Prints an answer: as the HTTP API's JSON for programs, or as `text` does for people.
-    pub fn tell<M: Message + Name>(&self, answer: &M, text: impl FnOnce(&M)) {
-        self.print_view(v1::View::Full, answer, text);
+    /// Prints a response as JSON, or else with `text`.
+    pub fn print<M: Message + Name>(&self, response: &M, text: impl FnOnce(&M)) {
+        self.print_view(v1::View::Full, response, text);
     }
 
-    /// Prints an answer as `tell` does. The JSON of the basic view has no payloads and results.
-    pub fn tell_in<M: Message + Name>(&self, view: v1::View, answer: &M, text: impl FnOnce(&M)) {
-        let (encoded, is_full) = (answer.encode_to_vec(), view == v1::View::Full);
+    /// Like `print`. In the basic view, the JSON omits payloads and results.
+    pub fn print_view<M: Message + Name>(
+        &self,
+        view: v1::View,
+        response: &M,
+        text: impl FnOnce(&M),
+    ) {
+        let (encoded, is_full) = (response.encode_to_vec(), view == v1::View::Full);
         let shown = Shown::new(protocol::message(M::NAME), &encoded, is_full);
-        tell(self.is_json, &shown, || text(answer));
+        print_json_or(self.is_json, &shown, || text(response));
     }
 
-    /// Prints each change to something with a name, which now is as in `after`.
-    pub fn tell_changes<M: Message + Name>(&self, name: &str, after: &M, changes: &[String]) {
+    /// Prints one line per change, or `after` as JSON.
+    pub fn print_changes<M: Message + Name>(&self, name: &str, after: &M, changes: &[String]) {
         self.print(after, |_| match changes {
             [] => println!("{name}: unchanged"),
             _ => changes
@@ -219,8 +221,8 @@ impl Session {
         });
     }
 
-    /// Makes a call and prints its answer.
-    pub async fn ask<Q: Method>(
+    /// Makes a call and prints its response.
+    pub async fn call<Q: Method>(
         &self,
         request: Q,
         text: impl FnOnce(&Q::Answer),
@@ -229,7 +231,7 @@ impl Session {
         Ok(())
     }
 
-    /// Prints all pages of a list: as they come for programs, and all `items` together for people. `what` names them.
+    /// Prints all pages: JSON page by page, text all at once. `what` names the items if there are none.
     pub async fn list<Q: Paged, T>(
         &self,
         request: Q,
@@ -251,7 +253,6 @@ impl Session {
         Ok(())
     }
 
-    /// Pauses a queue or ends its pause. Returns the queue as it then is.
     pub async fn set_paused(&self, queue: &str, is_paused: bool) -> Result<v1::Queue, CallError> {
         let (namespace, queue) = (self.namespace.clone(), queue.to_owned());
         if is_paused {
@@ -262,7 +263,7 @@ impl Session {
         self.client.resume_queue(resume).await
     }
 
-    /// Returns the request for all queues whose names begin with `prefix`.
+    /// Returns a request that lists the queues with this name prefix.
     pub fn queues(&self, prefix: &str) -> v1::ListQueuesRequest {
         v1::ListQueuesRequest {
             namespace: self.namespace.clone(),
@@ -273,7 +274,7 @@ impl Session {
     }
 }
 
-/// Prints what the store has refused, beside the output.
+/// Prints a failed call to stderr.
 pub fn print_error(error: &CallError, is_json: bool) {
     if is_json {
         let mut problem = json!({ "reason": error.reason(), "detail": error.message });
@@ -285,26 +286,26 @@ pub fn print_error(error: &CallError, is_json: bool) {
     }
     eprintln!("{error}");
     if error.code == Code::Unimplemented && error.reason() == error.code.description() {
-        eprintln!("Nothing of a store answers there. Its port for clients is 7400 by default.");
+        eprintln!("The endpoint is not a TaskStore client port. The default client port is 7400.");
     }
 }
 
-/// Returns the `host:port` of an endpoint, which people also write as a URL or without the port.
+/// Normalizes an endpoint to `host:port`. Accepts a URL, or a host without a port.
 fn address(endpoint: &str, is_plain: bool) -> anyhow::Result<String> {
     let (scheme, host) = endpoint.split_once("://").unwrap_or(("", endpoint));
     let host = host.trim_end_matches('/');
     match (scheme, is_plain) {
         ("", _) | ("http", true) | ("https", false) => {}
-        ("https", true) => anyhow::bail!("{endpoint} needs the store's CA: give it with --ca-file"),
-        ("http", false) => anyhow::bail!("{endpoint} has no TLS, but a CA file is given"),
+        ("https", true) => anyhow::bail!("{endpoint} uses TLS and requires --ca-file"),
+        ("http", false) => anyhow::bail!("{endpoint} does not use TLS, but --ca-file is set"),
         _ => anyhow::bail!("the endpoint {endpoint} must be host:port"),
     }
     if host.parse::<Ipv6Addr>().is_ok() {
-        return Ok(format!("[{host}]:{PORT}"));
+        return Ok(format!("[{host}]:{DEFAULT_PORT}"));
     }
     let (name, port) = match host.rsplit_once(':') {
         Some((name, port)) if !host.ends_with(']') => (name, port.parse().ok()),
-        _ => (host, Some(PORT)),
+        _ => (host, Some(DEFAULT_PORT)),
     };
     match port {
         Some(port) if !name.is_empty() && !name.contains('/') => Ok(format!("{name}:{port}")),
@@ -317,7 +318,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_endpoint_is_read_as_people_write_it() {
+    fn an_endpoint_may_be_a_url_or_omit_the_port() {
         for (endpoint, expected) in [
             ("127.0.0.1:7400", "127.0.0.1:7400"),
             ("localhost", "localhost:7400"),
@@ -332,17 +333,17 @@ mod tests {
             address("https://store.shop.svc", false).unwrap(),
             "store.shop.svc:7400"
         );
-        for (endpoint, is_plain, said) in [
+        for (endpoint, is_plain, expected) in [
             ("", true, "must be host:port"),
             (":7400", true, "must be host:port"),
             ("host:seven", true, "must be host:port"),
             ("host/path", true, "must be host:port"),
             ("ftp://host", true, "must be host:port"),
             ("https://host", true, "--ca-file"),
-            ("http://host", false, "has no TLS"),
+            ("http://host", false, "does not use TLS"),
         ] {
-            let refused = address(endpoint, is_plain).unwrap_err().to_string();
-            assert!(refused.contains(said), "{endpoint}: {refused}");
+            let error = address(endpoint, is_plain).unwrap_err().to_string();
+            assert!(error.contains(expected), "{endpoint}: {error}");
         }
     }
 }

@@ -1,7 +1,7 @@
-//! `taskstore dev`: a store of one durable member on a laptop.
+//! `taskstore dev`: a durable single-member store for development.
 
 mod access;
-mod copied;
+mod copy;
 
 use std::io::{ErrorKind, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -18,20 +18,20 @@ use storage::identity::{Content, Identity, Volume};
 
 const CLUSTER_ID: &str = "dev";
 const FIRST_INCARNATION: u16 = 1;
-/// Smaller than in a cluster, because a laptop has other things on its disk.
+/// Smaller than in a cluster, because the disk is shared with other work.
 const LOG_BUDGET_BYTES: u64 = 256 << 20;
 
-/// Runs the store. Its peer and admin ports are open only on loopback, with the store's own certificates.
+/// Runs the store. The peer and admin ports listen only on loopback, with self-signed certificates.
 pub fn run(args: DevArgs) -> anyhow::Result<ExitCode> {
     let store_dir = store_dir(&args.data_dir);
-    // A member waits for a volume that is in use. Opening the volume here first tells the user at once.
+    // A member would wait for a locked volume. Opening it here first fails fast instead.
     let volume = Volume::open(&store_dir)?;
     let home = match volume.content() {
         Ok(Content::Stamped(home)) => Some(home),
-        // The member itself reports what is wrong with its volume.
+        // The member reports volume errors itself.
         Ok(Content::Blank) | Err(_) => None,
     };
-    let is_copy = copied::admit(&args.data_dir, home.as_ref())?;
+    let is_copy = copy::accept(&args.data_dir, home.as_ref())?;
     // A restored store has a later incarnation than the first.
     let incarnation = home.map_or(FIRST_INCARNATION, |home| home.stamp().identity.incarnation);
     drop(volume);
@@ -41,7 +41,7 @@ pub fn run(args: DevArgs) -> anyhow::Result<ExitCode> {
             .with_context(|| format!("cannot write {}", config.tls_dir.display()))?;
     }
     config.listen = args.listen_ip;
-    // Some clients take `localhost` for ::1 alone. A port that the system chooses would differ there.
+    // Some clients resolve `localhost` only to ::1. An ephemeral port would differ between the addresses.
     let is_local = args.listen_ip == Ipv4Addr::LOCALHOST && args.client_port != 0;
     config.also_listen = is_local.then_some(Ipv6Addr::LOCALHOST.into());
     config.ports = Ports {
@@ -57,33 +57,32 @@ pub fn run(args: DevArgs) -> anyhow::Result<ExitCode> {
     if let Some(file) = &args.access {
         (config.access, config.tokens_dir) = access::read(file)?;
     }
-    let place = place(&args, config.address(config.ports.client), is_copy);
-    // The store goes on when nobody reads this.
-    let _ = std::io::stdout().write_all(place.as_bytes());
+    let banner = banner(&args, config.address(config.ports.client), is_copy);
+    // Keep running if stdout is closed.
+    let _ = std::io::stdout().write_all(banner.as_bytes());
     serve(config).map_err(|error| match error.downcast_ref::<std::io::Error>() {
         Some(cause) if cause.kind() == ErrorKind::AddrInUse => anyhow!(
-            "{error:#}\nAnother program has this port. Choose another one with --client-port or --health-port."
+            "{error:#}\nThe port is in use. Choose another with --client-port or --health-port."
         ),
         _ => error,
     })
 }
 
-/// Returns what people are told about the place of the store.
-fn place(args: &DevArgs, address: SocketAddr, is_copy: bool) -> String {
-    let mut place = format!(
-        "clients: http://{address} (gRPC, JSON, and a page for browsers)\ndata:    {}\n",
+fn banner(args: &DevArgs, address: SocketAddr, is_copy: bool) -> String {
+    let mut banner = format!(
+        "clients: http://{address} (gRPC, HTTP and web UI)\ndata:    {}\n",
         args.data_dir.display()
     );
     if args.access.is_none() && !args.listen_ip.is_loopback() {
-        place += "         Whoever reaches this address may read and change everything; --access sets rules.\n";
+        banner += "         Authorization is disabled: anyone who can connect has full access. Enable it with --access.\n";
     }
     if is_copy {
-        place += "         (a copy; if the store ran meanwhile, it has what was there when the copying began)\n";
+        banner += "         (a copy; if the original was running, it holds the state from when copying began)\n";
     }
-    place
+    banner
 }
 
-/// Returns the folder of the volume within a data directory.
+/// Returns the volume's path inside a data directory.
 pub fn store_dir(data_dir: &Path) -> PathBuf {
     data_dir.join("store")
 }
@@ -103,8 +102,7 @@ pub fn config(data_dir: &Path, incarnation: u16) -> Config {
     config
 }
 
-/// Writes the certificates completely or not at all. A folder that a kill left half written would stop every later
-/// start.
+/// Writes the certificates atomically. A half-written directory would break every later start.
 fn write_certificates(identity: &Identity, tls_dir: &Path) -> anyhow::Result<()> {
     let unfinished = tls_dir.with_extension("unfinished");
     if unfinished.exists() {
@@ -126,7 +124,7 @@ mod tests {
     use raft::transport::tls::TlsStore;
 
     #[test]
-    fn a_store_that_is_open_to_others_says_so() {
+    fn the_banner_warns_about_an_open_store() {
         for (arguments, is_open) in [
             (&["dev"][..], false),
             (&["dev", "--listen-ip=0.0.0.0"], true),
@@ -134,13 +132,17 @@ mod tests {
         ] {
             let found = DevArgs::augment_args(Command::new("dev")).get_matches_from(arguments);
             let args = DevArgs::from_arg_matches(&found).unwrap();
-            let said = place(&args, ([127, 0, 0, 1], 7400).into(), false);
-            assert_eq!(said.contains("Whoever reaches"), is_open, "{said}");
+            let text = banner(&args, ([127, 0, 0, 1], 7400).into(), false);
+            assert_eq!(
+                text.contains("Authorization is disabled"),
+                is_open,
+                "{text}"
+            );
         }
     }
 
     #[test]
-    fn certificates_are_written_anew_after_a_kill_in_the_middle() {
+    fn half_written_certificates_are_replaced() {
         let dir = tempfile::tempdir().unwrap();
         let tls_dir = dir.path().join("tls");
         let half = tls_dir.with_extension("unfinished");

@@ -1,5 +1,10 @@
-//! Fields of the protocol as people write them, in files and on the command line. `keep_ms: 172800000` of the HTTP API
-//! is `keep: 2d` here. A new field needs no code here.
+//! API fields in the CLI's notation: `keep_ms: 172800000` in the HTTP API is `retention: 2d` here. Flags, file keys and
+//! output are derived from the protocol description, so a new field needs no code in the CLI.
+
+pub mod duration;
+pub mod flags;
+pub mod names;
+mod size;
 
 use anyhow::anyhow;
 use base64::Engine;
@@ -8,33 +13,43 @@ use prost::{Message, Name};
 use serde_json::{Map, Value};
 use taskstore_api::v1;
 
-use self::duration::{exact, ms, parse};
 use server::json::{self, Shown};
 use server::protocol::{self, Field, Kind};
 
-/// The word for the value 0 of a rule, which people could take for "none at all".
+/// Stands for 0 in queue settings, where a literal 0 could be misread as "allow none".
 const DEFAULT: &str = "default";
 
-/// Values by the names that the HTTP API has for them.
+/// Field values, keyed by their API names.
 pub type Values = Map<String, Value>;
 
-/// A field as people write it.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidValue {
+    #[error("must be a duration with a unit, such as 500ms, 90s, 15m or 7d")]
+    Duration,
+    #[error("must be a duration such as 24h, or a timestamp such as 2026-01-31T08:00Z")]
+    Time,
+    #[error("must be an integer with an optional unit, such as 4096, 200MiB or 5GB")]
+    Size,
+    #[error("must be an integer from 0 to {max}")]
+    Integer { max: u64 },
+    #[error("must be true or false")]
+    Boolean,
+    #[error("must be greater than 0, or {DEFAULT}")]
+    Zero,
+    #[error("cannot be set here")]
+    Unsupported,
+}
+
+/// A field that users set with a flag or in a file.
 #[derive(Debug, Clone, Copy)]
 pub struct Setting {
     pub field: &'static Field,
-    /// Whether 0 stands for a default.
+    /// Whether 0 is spelled `default`.
     has_default: bool,
 }
 
-/// Returns the settings of a message.
 pub fn settings(of: &'static protocol::Message) -> impl Iterator<Item = Setting> {
     of.fields.iter().map(move |field| Setting::of(of, field))
-}
-
-/// Returns the name of a field without its unit.
-pub fn plain_name(name: &str) -> String {
-    let words = name.split('_').filter(|word| *word != "ms");
-    words.collect::<Vec<_>>().join("_")
 }
 
 impl Setting {
@@ -44,80 +59,80 @@ impl Setting {
     }
 
     pub fn name(self) -> String {
-        plain_name(self.field.name)
+        names::name(self.field.name)
     }
 
     fn is_time(self) -> bool {
-        self.name() != self.field.name
+        names::is_milliseconds(self.field.name)
     }
 
-    /// Returns what stands for a value in a description.
-    pub fn form(self) -> &'static str {
+    fn is_size(self) -> bool {
+        self.name().ends_with("_bytes")
+    }
+
+    /// Returns the placeholder for the value in help text.
+    pub fn value_name(self) -> &'static str {
         match self.field.kind {
-            _ if self.is_time() => "TIME",
+            _ if self.is_time() => "DURATION",
+            _ if self.is_size() => "SIZE",
             Kind::Flag => "true|false",
             _ => "NUMBER",
         }
     }
 
-    /// Reads a value.
-    pub fn read(self, text: &str) -> Result<Value, String> {
+    /// Parses a value, or one item of a list.
+    pub fn parse(self, text: &str) -> Result<Value, InvalidValue> {
         if self.has_default && text == DEFAULT {
             return Ok(match self.field.kind {
                 Kind::Flag => false.into(),
                 _ => 0.into(),
             });
         }
-        if self.field.is_list {
-            return match self.field.kind {
-                Kind::Text => Ok(text.split_whitespace().collect()),
-                _ => Err("cannot be set here".to_owned()),
-            };
-        }
-        let number = match &self.field.kind {
+        let number = match self.field.kind {
             Kind::Text => return Ok(text.into()),
             Kind::Bytes { .. } => return Ok(STANDARD.encode(text).into()),
-            // YAML has these spellings.
+            // The spellings of YAML 1.2.
             Kind::Flag => match text {
                 "true" | "True" | "TRUE" => return Ok(true.into()),
                 "false" | "False" | "FALSE" => return Ok(false.into()),
-                _ => return Err("must be true or false".to_owned()),
+                _ => return Err(InvalidValue::Boolean),
             },
-            _ if self.is_time() => parse(text).map(ms)?,
+            _ if self.is_time() => duration::parse(text).map(duration::ms)?,
+            _ if self.is_size() => size::parse(text)?,
             Kind::Number { max } => {
-                let number = text.parse().ok().filter(|number| number <= max);
-                number.ok_or_else(|| format!("must be a whole number, {max} at most"))?
+                let number = text.parse().ok().filter(|number| *number <= max);
+                number.ok_or(InvalidValue::Integer { max })?
             }
-            _ => return Err("cannot be set here".to_owned()),
+            _ => return Err(InvalidValue::Unsupported),
         };
         match number {
-            0 if self.has_default => Err(format!("must be more than 0, or {DEFAULT}")),
+            0 if self.has_default => Err(InvalidValue::Zero),
             number => Ok(number.into()),
         }
     }
 
-    /// Writes a value as `read` takes it.
-    pub fn shown(self, value: &Value) -> String {
+    /// Formats a value so that `parse` accepts it.
+    pub fn format(self, value: &Value) -> String {
         match value.as_u64() {
             Some(0) if self.has_default => DEFAULT.to_owned(),
-            Some(time) if self.is_time() => exact(time),
+            Some(ms) if self.is_time() => duration::format(ms),
+            Some(bytes) if self.is_size() => size::format(bytes),
             _ => value.to_string(),
         }
     }
 
-    /// Returns the value of this setting among those of a message.
     pub fn value(self, values: &Values) -> &Value {
         values.get(self.field.name).unwrap_or(&Value::Null)
     }
 }
 
-/// Returns all values of a message, also of fields that are not set.
+/// Returns all values of a message, including those of unset fields.
 pub fn values<M: Message + Name>(message: &M) -> Values {
     let encoded = message.encode_to_vec();
     let shown = Shown::new(protocol::message(M::NAME), &encoded, true);
     match serde_json::to_value(shown) {
         Ok(Value::Object(values)) => values,
-        other => panic!("a message is shown as an object, and not as {other:?}"),
+        other => panic!("a message serializes to an object, not {other:?}"),
     }
 }
 
@@ -128,7 +143,7 @@ pub fn message<M: Message + Name + Default>(values: &Values) -> anyhow::Result<M
     Ok(M::decode(&encoded[..])?)
 }
 
-/// Describes each difference in these settings: what was, and what is.
+/// Describes each changed setting as `name before -> after`.
 pub fn changes(
     among: impl Iterator<Item = Setting>,
     before: &Values,
@@ -145,7 +160,7 @@ pub fn changes(
             }
             (Kind::Bytes { .. }, ..) => vec![format!("{name} changed")],
             _ => {
-                let (before, after) = (setting.shown(before), setting.shown(after));
+                let (before, after) = (setting.format(before), setting.format(after));
                 vec![format!("{name} {before} -> {after}")]
             }
         }
@@ -157,45 +172,53 @@ pub fn changes(
 mod tests {
     use super::*;
 
-    fn rule(name: &str) -> Setting {
-        let mut rules = settings(protocol::message(v1::QueueRules::NAME));
-        rules.find(|rule| rule.name() == name).unwrap()
+    fn setting(name: &str) -> Setting {
+        let mut settings = settings(protocol::message(v1::QueueRules::NAME));
+        settings.find(|setting| setting.name() == name).unwrap()
     }
 
     #[test]
-    fn a_value_is_read_as_it_is_written() {
+    fn values_round_trip() {
         for (name, text, value) in [
-            ("keep", "2d", 172_800_000),
-            ("starts_per", "1m", 60_000),
-            ("retry_first", "500ms", 500),
-            ("keep_tasks", "1000", 1_000),
-            ("running_max", "5", 5),
-            ("running_max", DEFAULT, 0),
-            ("keep", DEFAULT, 0),
+            ("retention", "2d", 172_800_000),
+            ("rate_period", "1m", 60_000),
+            ("backoff_initial", "500ms", 500),
+            ("retention_count", "1000", 1_000),
+            ("max_concurrency", "5", 5),
+            ("max_length", "100000", 100_000),
+            ("max_bytes", "200MiB", 200 << 20),
+            ("max_concurrency", DEFAULT, 0),
+            ("retention", DEFAULT, 0),
+            ("max_bytes", DEFAULT, 0),
         ] {
-            let rule = rule(name);
-            assert_eq!(rule.read(text), Ok(value.into()), "{name}");
-            assert_eq!(rule.shown(&value.into()), text, "{name}");
+            let setting = setting(name);
+            assert_eq!(setting.parse(text), Ok(value.into()), "{name}");
+            assert_eq!(setting.format(&value.into()), text, "{name}");
         }
     }
 
     #[test]
-    fn what_could_be_misunderstood_is_refused() {
-        for (name, text, said) in [
-            ("keep", "172800000", "with its unit"),
-            ("keep", "0s", "more than 0, or default"),
-            ("running_max", "0", "more than 0, or default"),
-            ("running_max", "5s", "a whole number, 4294967295 at most"),
-            ("running_max", "4294967296", "4294967295 at most"),
-            ("running_max", "-1", "a whole number"),
+    fn ambiguous_and_out_of_range_values_are_rejected() {
+        let max = u32::MAX.into();
+        for (name, text, error) in [
+            ("retention", "172800000", InvalidValue::Duration),
+            ("retention", "0s", InvalidValue::Zero),
+            ("max_bytes", "0MiB", InvalidValue::Zero),
+            ("max_concurrency", "0", InvalidValue::Zero),
+            ("max_concurrency", "5s", InvalidValue::Integer { max }),
+            (
+                "max_concurrency",
+                "4294967296",
+                InvalidValue::Integer { max },
+            ),
+            ("max_concurrency", "-1", InvalidValue::Integer { max }),
         ] {
-            let refused = rule(name).read(text).unwrap_err();
-            assert!(refused.contains(said), "{name} {text}: {refused}");
+            assert_eq!(setting(name).parse(text), Err(error), "{name} {text}");
         }
     }
 
     #[test]
-    fn each_difference_is_described_also_within_a_message() {
+    fn changes_include_nested_messages() {
         let before = v1::CreateRequest {
             queue: "mail".into(),
             task: Some(v1::NewTask {

@@ -1,13 +1,12 @@
-//! `taskstore lock`: runs a command while it holds the lease of a record, as `flock` does with a file.
+//! `taskstore lock`: runs a command while holding a record's lease, like `flock` with a file.
 //!
 //! ```text
-//! taskstore lock ──▶ guard ──▶ command ──▶ what it starts
+//! taskstore lock ──▶ guard ──▶ command ──▶ its descendants
 //! ```
 //!
-//! While the command runs, the lease is extended after each third of its length. When two thirds are over
-//! without an answer of the store, or when `taskstore lock` is killed, the guard sends SIGTERM to the command and
-//! all that it has started, and SIGKILL before the lease ends. So nothing is left when another machine gets the
-//! lock.
+//! The lease is extended after each third of its duration. If two thirds pass without a response, or `taskstore lock`
+//! is killed, the guard sends SIGTERM to the command and its descendants, and SIGKILL before the lease expires. So
+//! nothing is still running when another holder gets the lock.
 
 mod args;
 mod command;
@@ -25,49 +24,52 @@ use tokio::time::Instant;
 use tonic::Code;
 
 pub use self::args::LockArgs;
-use self::command::Ended;
+use self::command::Outcome;
 use self::signals::Signals;
 
-const A_DAY: Duration = Duration::from_hours(24);
-/// Exit codes as of shells.
+const WAIT_ROUND: Duration = Duration::from_hours(24);
+/// The shell's exit codes.
 const NOT_FOUND: u8 = 127;
-const NOT_RUN: u8 = 126;
-const BY_SIGNAL: i32 = 128;
+const NOT_EXECUTABLE: u8 = 126;
+const SIGNAL_BASE: i32 = 128;
 
-/// Returns the exit code of the command, or 128 and the number of the signal that ended it.
+/// Returns the command's exit code, or 128 plus the number of the signal that killed it.
 pub async fn run(args: LockArgs) -> anyhow::Result<ExitCode> {
     if let Some(holder) = args.guard_of.and_then(Pid::from_raw) {
         return guard::run(args, holder).await;
     }
-    // A signal also ends the wait for the lock.
+    // A signal also interrupts the wait for the lock.
     let mut signals = Signals::listen()?;
     let client = args.connection.client().await?;
     let records = Records::new(client.clone(), args.namespace.as_str());
     let lock = tokio::select! {
         lock = acquire(&records, &args) => lock?,
-        signal = signals.next() => return Ok(code(BY_SIGNAL + signal.as_raw())),
+        signal = signals.next() => return Ok(code(SIGNAL_BASE + signal.as_raw())),
     };
     let Some(lock) = lock else {
-        eprintln!("taskstore: the lock {} is taken", args.name);
+        eprintln!("taskstore: lock {} is held by another process", args.name);
         return Ok(args.conflict_exit_code.into());
     };
     let mut guarded = command::guarded(&args);
     guarded
         .env(environment::NAME, &args.name)
         .env(environment::TOKEN, lock.token().to_string());
-    let ended = command::run(guarded, &mut signals, lock.lost(), args.lease).await;
+    let outcome = command::run(guarded, &mut signals, lock.lost(), args.lease).await;
     if !lock.is_lost()
         && let Err(error) = release(&client, &records, &args, lock).await
     {
-        eprintln!("taskstore: the lock {} ends by itself: {error}", args.name);
+        eprintln!(
+            "taskstore: cannot release lock {}, which will expire instead: {error}",
+            args.name
+        );
     }
-    Ok(match ended? {
-        Ended::With(status) => code(status),
-        Ended::Lost => args.conflict_exit_code.into(),
+    Ok(match outcome? {
+        Outcome::Exited(status) => code(status),
+        Outcome::LockLost => args.conflict_exit_code.into(),
     })
 }
 
-/// Waits for the lock, also while the store has no leader. Returns `None` if it was not free in time.
+/// Waits for the lock, even through a failover. Returns `None` on timeout.
 async fn acquire(records: &Records, args: &LockArgs) -> Result<Option<Lock>, CallError> {
     let holder = match &args.holder {
         Some(holder) => holder.clone(),
@@ -81,25 +83,25 @@ async fn acquire(records: &Records, args: &LockArgs) -> Result<Option<Lock>, Cal
     loop {
         let wait = match args.wait {
             Some(wait) => wait.saturating_sub(began.elapsed()),
-            None => A_DAY,
+            None => WAIT_ROUND,
         };
         let locked = records.try_lock(&args.name, &holder, args.lease, wait);
         match locked.await {
             Ok(None) if args.wait.is_none() => {}
             Err(error) if is_transient(&error) && !wait.is_zero() => {
-                eprintln!("taskstore: {error}; trying again");
+                eprintln!("taskstore: {error}; retrying");
             }
             locked => return locked,
         }
     }
 }
 
-/// Whether the same request can succeed later. The client has tried for a while already.
+/// Whether a retry may succeed although the client's own retries have failed.
 pub fn is_transient(error: &CallError) -> bool {
     matches!(error.code, Code::Unavailable | Code::DeadlineExceeded)
 }
 
-/// Ends the lock. Its record goes, too, unless somebody has put a value there for the next holder.
+/// Releases the lock and deletes its record, unless the record holds a value for the next holder.
 async fn release(
     client: &TaskStoreClient,
     records: &Records,

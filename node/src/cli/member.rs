@@ -8,17 +8,17 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::MemberArgs;
-use crate::app::{self, Stop};
+use crate::app::{self, Shutdown};
 use member::config::{Config, Ports};
 use member::process::{raise_open_files, refuse_huge_pages};
 use raft::config::Timings;
 use storage::identity::Identity;
 
-/// Longest time for a stop, without its delay. Then the process ends, because a member may be killed at any
-/// moment.
-const STOP_LONGEST: Duration = Duration::from_secs(9);
-/// How long work off the async threads, such as writing a snapshot, may still take at the end.
-const BLOCKING_PATIENCE: Duration = Duration::from_secs(1);
+/// Limit for a graceful shutdown, excluding the shutdown delay. Exiting after it is safe, because a member tolerates a
+/// kill at any time.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(9);
+/// How long blocking work, such as writing a snapshot, may delay the exit.
+const BLOCKING_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs a member of a cluster until SIGTERM.
 pub fn run(args: MemberArgs) -> anyhow::Result<ExitCode> {
@@ -45,8 +45,8 @@ pub fn run(args: MemberArgs) -> anyhow::Result<ExitCode> {
     config.inspect = args.inspect;
     config.rewrite_from = args.rewrite_from;
     config.rewrite_any = args.rewrite_any;
-    let folder = config.backup_credentials_dir.as_deref();
-    let order = args.restore.map(|order| order.checked(folder));
+    let dir = config.backup_credentials_dir.as_deref();
+    let order = args.restore.map(|order| order.validate(dir));
     config.restore = order.transpose()?;
     if let Some(order) = &mut config.restore {
         order.is_closed = args.restore_closed;
@@ -71,30 +71,30 @@ pub fn serve(config: Config) -> anyhow::Result<ExitCode> {
     refuse_huge_pages();
     let delay = Duration::from_millis(config.shutdown_delay_ms);
     block_on(async {
-        let stop = Stop::default();
+        let shutdown = Shutdown::default();
         let mut terminate = signal(SignalKind::terminate())?;
         let mut interrupt = signal(SignalKind::interrupt())?;
-        let told = stop.clone();
+        let tokens = shutdown.clone();
         tokio::spawn(async move {
-            let orders = [
-                (told.asked, STOP_LONGEST + delay),
-                (told.at_once, STOP_LONGEST),
+            let stages = [
+                (tokens.requested, SHUTDOWN_TIMEOUT + delay),
+                (tokens.immediate, SHUTDOWN_TIMEOUT),
             ];
-            for (order, longest) in orders {
+            for (token, timeout) in stages {
                 tokio::select! {
                     _ = terminate.recv() => {}
                     _ = interrupt.recv() => {}
                 }
                 tracing::info!("stopping");
-                order.cancel();
+                token.cancel();
                 std::thread::spawn(move || {
-                    std::thread::sleep(longest);
-                    tracing::error!("the stop took too long, the process ends");
+                    std::thread::sleep(timeout);
+                    tracing::error!("shutdown timed out; exiting");
                     std::process::exit(1);
                 });
             }
         });
-        app::run(config, stop).await?;
+        app::run(config, shutdown).await?;
         Ok(ExitCode::SUCCESS)
     })
 }
@@ -104,13 +104,13 @@ pub fn block_on(
     command: impl Future<Output = anyhow::Result<ExitCode>>,
 ) -> anyhow::Result<ExitCode> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
-    let processors = std::thread::available_parallelism().map_or(1, NonZero::get);
-    if processors == 2 && std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
-        // Two threads would mostly wake each other, and threads of the log need a processor as well.
+    let cpus = std::thread::available_parallelism().map_or(1, NonZero::get);
+    if cpus == 2 && std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
+        // Two workers would mostly wake each other, and the log's threads need a CPU too.
         builder.worker_threads(1);
     }
     let runtime = builder.enable_all().build()?;
-    let ended = runtime.block_on(command);
-    runtime.shutdown_timeout(BLOCKING_PATIENCE);
-    ended
+    let result = runtime.block_on(command);
+    runtime.shutdown_timeout(BLOCKING_TIMEOUT);
+    result
 }

@@ -1,4 +1,8 @@
-//! The output of commands. A command ends quietly once nobody reads its output any more, as behind `| head -1`.
+//! Command output. A command exits quietly when its stdout is closed, as in `| head -1`.
+
+pub mod columns;
+pub mod hexdump;
+pub mod table;
 
 use std::fmt::Arguments;
 use std::io::{self, ErrorKind, IsTerminal, Write};
@@ -8,53 +12,50 @@ use std::process::ExitCode;
 use jiff::Timestamp;
 use serde::Serialize;
 
-/// Unwinds out of a command that cannot print, so that it still cleans up.
-struct Unprinted(io::Error);
+/// The unwind payload for a failed write. Unwinding, unlike exiting, lets the command clean up.
+struct StdoutError(io::Error);
 
-/// Prints a line to the standard output.
-pub fn line(words: Arguments) {
-    if let Err(error) = writeln!(io::stdout(), "{words}") {
-        resume_unwind(Box::new(Unprinted(error)));
+pub fn stdout_line(args: Arguments) {
+    if let Err(error) = writeln!(io::stdout(), "{args}") {
+        resume_unwind(Box::new(StdoutError(error)));
     }
 }
 
-/// Prints what a command has found: as JSON for programs, or as `text` does for people.
-pub fn tell(is_json: bool, found: &impl Serialize, text: impl FnOnce()) {
+pub fn print_json_or(is_json: bool, value: &impl Serialize, text: impl FnOnce()) {
     if !is_json {
         return text();
     }
-    let json = serde_json::to_string_pretty(found).expect("it holds nothing that JSON cannot");
+    let json = serde_json::to_string_pretty(value).expect("output is serializable");
     println!("{json}");
 }
 
-/// Prints bytes as they are. On a terminal a line end follows, if there is none.
+/// Prints raw bytes. On a terminal, adds a missing final newline.
 pub fn bytes(bytes: &[u8]) {
     let mut out = io::stdout().lock();
     let needs_end = out.is_terminal() && !bytes.ends_with(b"\n");
     let end: &[u8] = if needs_end { b"\n" } else { b"" };
     let written = out.write_all(bytes).and_then(|()| out.write_all(end));
     if let Err(error) = written.and_then(|()| out.flush()) {
-        resume_unwind(Box::new(Unprinted(error)));
+        resume_unwind(Box::new(StdoutError(error)));
     }
 }
 
-/// Prints a line for people to the standard error.
-pub fn note(words: Arguments) {
-    let _ = writeln!(io::stderr(), "{words}");
+pub fn stderr_line(args: Arguments) {
+    let _ = writeln!(io::stderr(), "{args}");
 }
 
-/// Runs a command until it is done or cannot print.
-pub fn while_read(command: impl FnOnce() -> ExitCode) -> ExitCode {
+/// Runs a command, and turns a failed write to stdout into an exit code.
+pub fn catch_stdout_error(command: impl FnOnce() -> ExitCode) -> ExitCode {
     let unwound = match catch_unwind(AssertUnwindSafe(command)) {
         Ok(code) => return code,
         Err(cause) => cause,
     };
-    match unwound.downcast::<Unprinted>() {
-        Ok(unprinted) if unprinted.0.kind() == ErrorKind::BrokenPipe => ExitCode::SUCCESS,
-        Ok(unprinted) => {
-            note(format_args!(
-                "taskstore: the output cannot be written: {}",
-                unprinted.0
+    match unwound.downcast::<StdoutError>() {
+        Ok(failed) if failed.0.kind() == ErrorKind::BrokenPipe => ExitCode::SUCCESS,
+        Ok(failed) => {
+            stderr_line(format_args!(
+                "taskstore: cannot write to stdout: {}",
+                failed.0
             ));
             ExitCode::FAILURE
         }
@@ -62,15 +63,15 @@ pub fn while_read(command: impl FnOnce() -> ExitCode) -> ExitCode {
     }
 }
 
-/// Returns the moment that Unix milliseconds stand for, to the second.
+/// Formats Unix milliseconds, to the second.
 pub fn time(ms: u64) -> String {
     let stamp = i64::try_from(ms).ok();
     let stamp = stamp.and_then(|ms| Timestamp::from_millisecond(ms).ok());
     stamp.map_or_else(|| format!("{ms} ms"), |stamp| format!("{stamp:.0}"))
 }
 
-/// Returns a text of a user's. On a terminal, characters that would control it are escaped.
-pub fn safe(text: &str) -> String {
+/// Escapes control characters in user-supplied text if stdout is a terminal.
+pub fn sanitize(text: &str) -> String {
     match io::stdout().is_terminal() {
         true => escaped(text),
         false => text.to_owned(),
@@ -79,10 +80,10 @@ pub fn safe(text: &str) -> String {
 
 fn escaped(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
-    for letter in text.replace("\r\n", "\n").chars() {
-        match letter.is_control() && !matches!(letter, '\n' | '\t') {
-            true => out.extend(letter.escape_default()),
-            false => out.push(letter),
+    for character in text.replace("\r\n", "\n").chars() {
+        match character.is_control() && !matches!(character, '\n' | '\t') {
+            true => out.extend(character.escape_default()),
+            false => out.push(character),
         }
     }
     out
@@ -93,14 +94,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_cannot_control_the_terminal() {
+    fn control_characters_are_escaped() {
         let text = "two\r\nlines\tgrün \u{1b}[31mred\u{7}\r";
         assert_eq!(escaped(text), "two\nlines\tgrün \\u{1b}[31mred\\u{7}\\r");
     }
 
     #[test]
-    fn other_panics_go_on() {
-        let bug = catch_unwind(|| while_read(|| resume_unwind(Box::new("a bug"))));
+    fn other_panics_propagate() {
+        let bug = catch_unwind(|| catch_stdout_error(|| resume_unwind(Box::new("a bug"))));
         assert_eq!(bug.unwrap_err().downcast_ref(), Some(&"a bug"));
     }
 }

@@ -1,4 +1,4 @@
-//! `taskstore record`: reads, writes and watches records, for people and shell scripts.
+//! `taskstore record`: reads, writes and watches key-value records.
 
 mod args;
 mod show;
@@ -11,38 +11,37 @@ use taskstore_api::{CallError, Write, v1};
 pub use self::args::Action;
 use self::args::Put;
 use self::show::{line, print_changes, print_written};
+use super::connection::{ClientArgs, PAGE_SIZE, Session, print_error};
 use super::fields::duration::ms;
 use super::lock::is_transient;
 use super::output;
-use super::connection::{ClientArgs, PAGE_SIZE, Session, print_error};
 use super::task::Payload;
 
-/// How long one request waits for a change.
+/// Long-poll timeout of a watch.
 const WATCH_MS: u64 = 30_000;
-/// Exit codes like those of `grep`, so that a script can tell an answer from an error.
-const NO: u8 = 1;
+/// Exit codes follow `grep`, so that a script can tell a negative result from an error.
+const NO_MATCH: u8 = 1;
 const FAILED: u8 = 2;
 
-/// Runs one action and prints its answer.
 pub async fn run(args: ClientArgs<Action>) -> anyhow::Result<ExitCode> {
     let is_json = args.common.json;
     let done = async {
         let store = args.common.session().await?;
-        act(&store, args.action).await
+        execute(&store, args.action).await
     };
     let error = match done.await {
         Ok(true) => return Ok(ExitCode::SUCCESS),
-        Ok(false) => return Ok(NO.into()),
+        Ok(false) => return Ok(NO_MATCH.into()),
         Err(error) => error,
     };
     match error.downcast_ref::<CallError>() {
-        Some(refusal) => print_error(refusal, is_json),
+        Some(rejection) => print_error(rejection, is_json),
         None => eprintln!("taskstore: {error:#}"),
     }
     Ok(FAILED.into())
 }
 
-/// Returns whether there was such a record, or whether the conditions were met.
+/// Returns false if the record does not exist or a condition is not met.
 async fn execute(store: &Session, action: Action) -> anyhow::Result<bool> {
     match action {
         Action::Get { key } => get(store, key).await,
@@ -73,7 +72,7 @@ async fn get(store: &Session, key: String) -> anyhow::Result<bool> {
     let found = store.client.get_records(request).await?.records.pop();
     match &found {
         Some(record) => store.print(record, |record| output::bytes(&record.value)),
-        None => eprintln!("there is no record {}/{key}", store.namespace),
+        None => eprintln!("record {}/{key} not found", store.namespace),
     }
     Ok(found.is_some())
 }
@@ -95,7 +94,7 @@ async fn put(store: &Session, put: Put) -> anyhow::Result<bool> {
     send(store, write.effect(effect), &put.key, "put").await
 }
 
-/// `done` is the word for what happens to the record.
+/// `done` is the verb for the output: "put" or "deleted".
 async fn send(store: &Session, write: Write, key: &str, done: &str) -> anyhow::Result<bool> {
     let written = write.send().await?;
     store.print(&written, |written| print_written(key, done, written));
@@ -104,11 +103,11 @@ async fn send(store: &Session, write: Write, key: &str, done: &str) -> anyhow::R
 
 struct Listed {
     count: usize,
-    /// Changes after this revision are not in the list, or not as a whole.
+    /// The list may miss changes after this revision.
     revision: u64,
 }
 
-/// Prints each page of a list as it comes.
+/// Prints each page as it arrives.
 async fn list(store: &Session, prefix: &str, descending: bool) -> Result<Listed, CallError> {
     let request = v1::ListRecordsRequest {
         namespace: store.namespace.clone(),
@@ -131,7 +130,7 @@ async fn list(store: &Session, prefix: &str, descending: bool) -> Result<Listed,
     Ok(Listed { count, revision })
 }
 
-/// Ends only with an error.
+/// Returns only on an error.
 async fn watch(store: &Session, prefix: String, after: Option<u64>) -> anyhow::Result<bool> {
     let mut request = v1::ChangesRequest {
         namespace: store.namespace.clone(),
@@ -145,19 +144,19 @@ async fn watch(store: &Session, prefix: String, after: Option<u64>) -> anyhow::R
     };
     loop {
         match store.client.changes(request.clone()).await {
-            Ok(answer) => {
-                if !answer.changes.is_empty() {
-                    store.print(&answer, print_changes);
+            Ok(response) => {
+                if !response.changes.is_empty() {
+                    store.print(&response, print_changes);
                 }
-                request.after_revision = answer.revision;
-                request.after_key = answer.last_key;
+                request.after_revision = response.revision;
+                request.after_key = response.last_key;
             }
             Err(error) if error.reason() == "COMPACTED" => {
-                eprintln!("the store has forgotten what was deleted meanwhile; all that is there:");
+                eprintln!("the watch revision was compacted; listing all records again:");
                 request.after_revision = list(store, &request.prefix, false).await?.revision;
                 request.after_key.clear();
             }
-            Err(error) if is_transient(&error) => eprintln!("taskstore: {error}; trying again"),
+            Err(error) if is_transient(&error) => eprintln!("taskstore: {error}; retrying"),
             Err(error) => return Err(error.into()),
         }
     }

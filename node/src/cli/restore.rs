@@ -1,4 +1,4 @@
-//! `taskstore restore`, and the order with which a member does the same on its own volume.
+//! `taskstore restore`, and the JSON spec with which the operator restores a member's volume.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -10,7 +10,7 @@ use clap::Args;
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use super::backup::{BucketArgs, only, restored};
+use super::backup::{BucketArgs, restored, single_archive};
 use super::dev;
 use crate::app::disk;
 use crate::app::restore::fill;
@@ -28,41 +28,44 @@ use storage::log::Geometry;
 
 #[derive(Debug, Clone, Args)]
 pub struct RestoreArgs {
-    /// The backup to begin with. Without it, the newest one that does not go beyond the requested index or time.
+    /// Base backup. The default is the newest one before the target.
     pub backup: Option<String>,
-    /// The last log entry to restore.
-    #[arg(long, conflicts_with = "upto_time")]
-    pub upto_index: Option<u64>,
-    /// Restores everything that was accepted until this time, like 2026-01-31T12:00:00Z. Without an index and a
-    /// time, everything in the bucket is restored.
-    #[arg(long)]
-    pub upto_time: Option<Timestamp>,
-    /// Data folder of the new store. The folder must not hold a store yet.
+    /// Restore up to and including this log index.
+    #[arg(
+        long,
+        alias = "upto-index",
+        value_name = "INDEX",
+        conflicts_with = "target_time"
+    )]
+    pub target_index: Option<u64>,
+    /// Point-in-time restore up to this time, such as 2026-01-31T12:00:00Z. Without a target, everything in the bucket
+    /// is restored.
+    #[arg(long, alias = "upto-time", value_name = "TIME")]
+    pub target_time: Option<Timestamp>,
+    /// Data directory for the new store. It must not contain a store.
     #[arg(long, default_value = "taskstore-data")]
     pub data_dir: PathBuf,
-    /// Prints JSON.
+    /// Print JSON.
     #[arg(long)]
     pub json: bool,
     #[command(flatten, next_help_heading = "Object storage options")]
-    pub at: BucketArgs,
+    pub bucket_args: BucketArgs,
 }
 
-/// Fills the data directory of a `taskstore dev` store.
 pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
-    let Archive { bucket, lineage } = only(&args.at).await?;
+    let Archive { bucket, lineage } = single_archive(&args.bucket_args).await?;
     let highest = highest(&bucket, &lineage.cluster_id).await?;
     let incarnation = highest.max(lineage.incarnation).checked_add(1);
-    let incarnation =
-        incarnation.context("the store has the highest possible incarnation already")?;
+    let incarnation = incarnation.context("the store has reached the maximum incarnation")?;
     let order = RestoreOrder {
-        from: args.at.destination()?,
-        credentials: args.at.credentials(),
+        from: args.bucket_args.destination()?,
+        credentials: args.bucket_args.credentials(),
         wanted: Wanted {
             lineage,
             backup: args.backup.as_deref().map(BackupName::parse).transpose()?,
             upto: upto(
-                args.upto_index,
-                args.upto_time.map(Timestamp::as_millisecond),
+                args.target_index,
+                args.target_time.map(Timestamp::as_millisecond),
             )?,
         },
         claims_incarnation: false,
@@ -71,7 +74,7 @@ pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
     let volume = Arc::new(Volume::open(&dev::store_dir(&args.data_dir))?);
     let content = volume.content();
     if let Content::Stamped(_) = content.map_err(|error| anyhow!("{error}"))? {
-        bail!("{} holds a store already", args.data_dir.display());
+        bail!("{} already contains a store", args.data_dir.display());
     }
     let config = dev::config(&args.data_dir, incarnation);
     let log = Geometry::for_budget(config.log_budget_bytes);
@@ -82,7 +85,7 @@ pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
 }
 
 fn upto(index: Option<u64>, time_ms: Option<i64>) -> Result<Upto, Error> {
-    let invalid = |field, words| Err(Error::invalid(field, words));
+    let invalid = |field, reason| Err(Error::invalid(field, reason));
     match (index, time_ms.map(u64::try_from)) {
         (None, None) => Ok(Upto::Latest),
         (Some(index), None) => Ok(Upto::Index(index)),
@@ -92,7 +95,7 @@ fn upto(index: Option<u64>, time_ms: Option<i64>) -> Result<Upto, Error> {
     }
 }
 
-/// The value of `taskstore member --restore`.
+/// The value of `member --restore` and `test-restore --request`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RestoreSpec {
@@ -103,10 +106,10 @@ pub struct RestoreSpec {
     path_style: bool,
     account: Option<String>,
     ca_bundle: Option<String>,
-    /// A folder below the backup-credentials-dir. If it is empty, the pod's identity is used.
+    /// A subdirectory of `--backup-credentials-dir`. If empty, the pod's identity is used.
     #[serde(default)]
     credentials: String,
-    /// A folder below the backup-credentials-dir, with the keys that encrypted the backups.
+    /// A subdirectory of `--backup-credentials-dir` with the encryption keys.
     #[serde(default)]
     encryption_keys: String,
     cluster_id: String,
@@ -125,7 +128,7 @@ impl FromStr for RestoreSpec {
 }
 
 impl RestoreSpec {
-    pub fn checked(self, credentials_dir: Option<&Path>) -> Result<RestoreOrder, Error> {
+    pub fn validate(self, credentials_dir: Option<&Path>) -> Result<RestoreOrder, Error> {
         Ok(RestoreOrder {
             credentials: Credentials::referred(credentials_dir, &self.credentials)?,
             from: Destination {
@@ -157,14 +160,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_order_says_what_is_restored_and_from_where() {
+    fn a_spec_selects_the_source_and_the_target() {
         let order = r#"{"url": "s3://b/p", "pathStyle": true, "credentials": "restore",
                         "encryptionKeys": "keys", "clusterId": "c",
                         "incarnation": 3, "uptoTimeMs": 5}"#;
         let order: RestoreSpec = order.parse().unwrap();
-        let order = order.checked(Some(Path::new("/credentials"))).unwrap();
-        let folder = PathBuf::from("/credentials/restore");
-        assert_eq!(order.credentials, Credentials::Folder(folder));
+        let order = order.validate(Some(Path::new("/credentials"))).unwrap();
+        let dir = PathBuf::from("/credentials/restore");
+        assert_eq!(order.credentials, Credentials::Folder(dir));
         let keys = PathBuf::from("/credentials/keys");
         assert_eq!(order.from.encryption_keys, Some(keys));
         assert_eq!(order.wanted.lineage, lineage("c", 3).unwrap());
@@ -173,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_ordered_is_refused_by_name() {
+    fn an_invalid_spec_is_rejected_with_the_field_name() {
         let rows = [
             (r#"{"url": "s3://b"}"#, "clusterId"),
             (
@@ -193,12 +196,12 @@ mod tests {
                 "at most one",
             ),
         ];
-        for (json, words) in rows {
-            let refused = match json.parse::<RestoreSpec>() {
+        for (json, reason) in rows {
+            let error = match json.parse::<RestoreSpec>() {
                 Err(error) => error.to_string(),
-                Ok(order) => order.checked(None).unwrap_err().to_string(),
+                Ok(order) => order.validate(None).unwrap_err().to_string(),
             };
-            assert!(refused.contains(words), "{refused}");
+            assert!(error.contains(reason), "{error}");
         }
     }
 }

@@ -7,12 +7,11 @@ use taskstore_api::v1;
 
 pub use self::args::Action;
 use self::show::line;
-use super::output::table::{fields, is_set, print_lines};
 use super::connection::{PAGE_SIZE, Session};
+use super::output::table::{fields, is_set, print_lines};
 use super::task::print_created;
 use server::convert::mint;
 
-/// Runs one action and prints its answer.
 pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
     let namespace = store.namespace.clone();
     let print = |schedule: &v1::Schedule| println!("{}", line(schedule));
@@ -48,9 +47,9 @@ pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
         Action::Delete(it) => {
             let request = it.message(&namespace)?;
             let deleted = request.name.clone();
-            let print = |answer: &v1::DeleteScheduleResponse| match answer.deleted {
+            let print = |response: &v1::DeleteScheduleResponse| match response.deleted {
                 true => println!("{deleted} deleted"),
-                false => eprintln!("there was no schedule {deleted}"),
+                false => eprintln!("schedule {deleted} not found"),
             };
             store.call(request, print).await?;
         }

@@ -1,8 +1,8 @@
-//! `taskstore task`: a small client for people and shell scripts.
+//! `taskstore task`: creates, claims, settles and inspects tasks.
 
 mod args;
 mod show;
-mod waits;
+mod wait_reason;
 
 use taskstore_api::v1;
 
@@ -10,13 +10,11 @@ use self::args::Targets;
 pub use self::args::{Action, Payload};
 pub use self::show::print_created;
 use self::show::{print_all, print_claimed, print_settled, print_task, state_name};
-use super::output::table::{fields, print_lines};
 use super::connection::Session;
+use super::output::table::{fields, print_lines};
 
-/// The name of a worker that has given none.
-const WORKER: &str = "taskstore-cli";
+const DEFAULT_WORKER: &str = "taskstore-cli";
 
-/// Runs one action and prints its answer.
 pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
     let (client, namespace) = (&store.client, &store.namespace);
     match action {
@@ -35,7 +33,7 @@ pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
         Action::Claim(claim) => {
             let mut request = claim.message(namespace)?;
             if request.worker.is_empty() {
-                request.worker = WORKER.to_owned();
+                request.worker = DEFAULT_WORKER.to_owned();
             }
             store.print(&client.claim(request).await?, print_claimed);
         }
@@ -48,9 +46,9 @@ pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
             };
             store.call(it.message(namespace)?, print).await?;
         }
-        Action::Run(on) => act_on(store, on, v1::Action::Run).await?,
-        Action::Cancel(on) => act_on(store, on, v1::Action::Cancel).await?,
-        Action::Delete(on) => act_on(store, on, v1::Action::Delete).await?,
+        Action::Retry(on) => bulk_action(store, on, v1::Action::Run).await?,
+        Action::Cancel(on) => bulk_action(store, on, v1::Action::Cancel).await?,
+        Action::Delete(on) => bulk_action(store, on, v1::Action::Delete).await?,
         Action::Get { of, full } => {
             let view = view(full);
             let request = v1::GetRequest {
@@ -78,8 +76,8 @@ pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Acts on all tasks that match, or on one after the other, up to the first that the store refuses.
-async fn act_on(store: &Session, on: Targets, action: v1::Action) -> anyhow::Result<()> {
+/// Applies an action to all tasks that match the filter, or to each id until one is rejected.
+async fn bulk_action(store: &Session, on: Targets, action: v1::Action) -> anyhow::Result<()> {
     let (client, namespace) = (&store.client, &store.namespace);
     if on.ids.is_empty() {
         let filter = v1::Filter {
@@ -101,17 +99,17 @@ async fn act_on(store: &Session, on: Targets, action: v1::Action) -> anyhow::Res
         return Ok(());
     }
     for id in on.ids {
-        let print = |stands: &v1::SettleResponse| match action {
+        let print = |settled: &v1::SettleResponse| match action {
             v1::Action::Delete => println!("{id} deleted"),
-            _ => println!("{id} {}", state_name(stands.state)),
+            _ => println!("{id} {}", state_name(settled.state)),
         };
         let (namespace, id) = (namespace.clone(), id.clone());
-        let stands = match action {
+        let settled = match action {
             v1::Action::Cancel => client.cancel(v1::CancelRequest { namespace, id }).await,
             v1::Action::Delete => client.delete(v1::DeleteRequest { namespace, id }).await,
             _ => client.run(v1::RunRequest { namespace, id }).await,
         };
-        store.print(&stands?, print);
+        store.print(&settled?, print);
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! `taskstore drill`: a restore that leaves no store behind. The operator starts it and reads its report.
+//! `taskstore test-restore`: restores into a temporary directory. The operator runs it and reads the report.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -13,25 +13,24 @@ use backup::layout::Archive;
 use backup::progress::Noted;
 
 #[derive(Debug, Clone, Args)]
-pub struct DrillArgs {
+pub struct TestRestoreArgs {
     /// The bucket and the backup to restore, as a JSON object.
-    #[arg(long, value_name = "JSON")]
-    pub order: RestoreSpec,
-    /// Folder that contains the folder of credentials that the order names.
+    #[arg(long, alias = "order", value_name = "JSON")]
+    pub request: RestoreSpec,
+    /// Directory that contains the credentials directory named in the request.
     #[arg(long)]
     pub backup_credentials_dir: Option<PathBuf>,
-    /// Folder for temporary files. The drill needs room there for a snapshot and a new member's volume.
+    /// Directory for temporary files. Needs space for a snapshot and a member's volume.
     #[arg(long)]
     pub scratch_dir: PathBuf,
-    /// File for the result, as JSON.
+    /// File to write the JSON report to.
     #[arg(long)]
     pub report: PathBuf,
 }
 
-/// Runs the drill. The report and the exit code show any problem.
-pub async fn run(args: DrillArgs) -> anyhow::Result<ExitCode> {
-    let came_of_it = drilled(&args).await;
-    let report = match &came_of_it {
+pub async fn run(args: TestRestoreArgs) -> anyhow::Result<ExitCode> {
+    let result = execute(&args).await;
+    let report = match &result {
         Ok(drilled) => json!({ "drilled": drilled }),
         Err(error) => json!({ "problem": {
             "words": error.to_string(),
@@ -39,23 +38,23 @@ pub async fn run(args: DrillArgs) -> anyhow::Result<ExitCode> {
         } }),
     };
     std::fs::write(&args.report, report.to_string())?;
-    Ok(came_of_it.map(|_| ExitCode::SUCCESS)?)
+    Ok(result.map(|_| ExitCode::SUCCESS)?)
 }
 
-async fn drilled(args: &DrillArgs) -> Result<Drilled, Error> {
+async fn execute(args: &TestRestoreArgs) -> Result<Drilled, Error> {
     let credentials_dir = args.backup_credentials_dir.as_deref();
-    let order = args.order.clone().checked(credentials_dir)?;
+    let order = args.request.clone().validate(credentials_dir)?;
     let bucket = order.from.connect(&order.credentials).await?;
     let lineage = order.wanted.lineage;
     in_scratch(&Archive { bucket, lineage }, &args.scratch_dir).await
 }
 
-/// Runs a drill in a new folder below `scratch_dir`, and removes that folder.
+/// Runs a restore test in a temporary directory under `scratch_dir`.
 pub async fn in_scratch(archive: &Archive, scratch_dir: &Path) -> Result<Drilled, Error> {
-    let folder = scratch_dir.join(format!("drill-{}", uuid::Uuid::new_v4().simple()));
-    std::fs::create_dir_all(&folder)?;
-    let drilled = drill(archive, &folder, &Noted::default()).await;
-    let removed = std::fs::remove_dir_all(&folder);
+    let dir = scratch_dir.join(format!("drill-{}", uuid::Uuid::new_v4().simple()));
+    std::fs::create_dir_all(&dir)?;
+    let drilled = drill(archive, &dir, &Noted::default()).await;
+    let removed = std::fs::remove_dir_all(&dir);
     let drilled = drilled?;
     removed?;
     Ok(drilled)

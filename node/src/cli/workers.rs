@@ -1,25 +1,24 @@
-//! `taskstore workers`: which worker has which task.
+//! `taskstore workers`: lists running tasks by worker.
 
 use std::process::ExitCode;
 
 use clap::Args;
 use taskstore_api::v1;
 
-use super::output::columns::Columns;
 use super::connection::{ClientOptions, PAGE_SIZE, Session};
+use super::output::columns::Columns;
 
 #[derive(Debug, Clone, Args)]
 pub struct WorkersArgs {
     #[command(flatten)]
     pub common: ClientOptions,
-    /// Looks only at queues whose names begin with this.
+    /// Only queues with this name prefix.
     #[arg(default_value = "", hide_default_value = true)]
     pub prefix: String,
     #[command(flatten)]
     pub columns: Columns<v1::Task>,
 }
 
-/// Prints all running tasks by their workers. The exit code is 1 if the store refuses.
 pub async fn run(args: WorkersArgs) -> anyhow::Result<ExitCode> {
     let show = async |store: &Session| show(store, &args).await;
     args.common.run(show).await
@@ -51,7 +50,7 @@ async fn show(store: &Session, args: &WorkersArgs) -> anyhow::Result<()> {
     };
     store.print_view(v1::View::Basic, &found, |found| {
         match found.tasks.is_empty() {
-            true => eprintln!("no worker has a task"),
+            true => eprintln!("no running tasks"),
             false => args.columns.print(&found.tasks, &["worker", "queue", "id"]),
         }
     });

@@ -1,4 +1,4 @@
-//! Tests the command line as people and scripts use it, against a store that `taskstore dev` serves.
+//! Tests the CLI against `taskstore dev`, and provides the fixture for other CLI tests.
 
 use std::fs::File;
 use std::io::{Read, Write, pipe};
@@ -33,25 +33,25 @@ impl Drop for Store {
 
 /// What a command printed, and its exit code.
 #[derive(Debug)]
-pub struct Said {
+pub struct Output {
     pub code: Option<i32>,
     pub out: String,
     pub err: String,
 }
 
-pub fn run(endpoint: &str, arguments: &[&str]) -> Said {
+pub fn run(endpoint: &str, arguments: &[&str]) -> Output {
     let mut command = Command::new(TASKSTORE);
-    let ended = command
+    let exited = command
         .args(arguments)
         .env("TASKSTORE_ENDPOINTS", endpoint)
         .stdin(Stdio::null())
         .output()
         .unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
-    Said {
-        code: ended.status.code(),
-        out: text(ended.stdout),
-        err: text(ended.stderr),
+    Output {
+        code: exited.status.code(),
+        out: text(exited.stdout),
+        err: text(exited.stderr),
     }
 }
 
@@ -87,23 +87,23 @@ impl Store {
         std::fs::read_to_string(self.dir.path().join("log")).unwrap()
     }
 
-    pub fn run(&self, arguments: &[&str]) -> Said {
+    pub fn run(&self, arguments: &[&str]) -> Output {
         run(&self.address, arguments)
     }
 
     /// Runs a command that must succeed, and returns its output.
     pub fn done(&self, arguments: &[&str]) -> String {
-        let said = self.run(arguments);
+        let output = self.run(arguments);
         assert_eq!(
-            said.code,
+            output.code,
             Some(0),
-            "{arguments:?}: {said:?}\n{}",
+            "{arguments:?}: {output:?}\n{}",
             self.log()
         );
-        said.out
+        output.out
     }
 
-    /// Sends a request of HTTP, and returns the body of its answer.
+    /// Sends an HTTP request and returns the response body.
     pub fn http(&self, method: &str, path: &str, body: &str) -> Value {
         let mut stream = TcpStream::connect(&self.address).unwrap();
         let bytes = body.len();
@@ -112,15 +112,15 @@ impl Store {
             "{method} {path} HTTP/1.1\r\nhost: s\r\nconnection: close\r\ncontent-length: {bytes}\r\n\r\n{body}"
         )
         .unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        let (_, body) = answer.split_once("\r\n\r\n").unwrap();
-        serde_json::from_str(body).unwrap_or_else(|_| panic!("{answer}"))
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        let (_, body) = response.split_once("\r\n\r\n").unwrap();
+        serde_json::from_str(body).unwrap_or_else(|_| panic!("{response}"))
     }
 }
 
 #[test]
-fn a_task_with_any_id_lives_through_the_command_line_and_http() {
+fn any_task_id_works_through_the_cli_and_http() {
     let store = Store::start();
     let in_shop =
         |arguments: &[&str]| store.done(&[arguments, &["--namespace", "Shop_1"]].concat());
@@ -164,7 +164,7 @@ fn a_task_with_any_id_lives_through_the_command_line_and_http() {
 }
 
 #[test]
-fn what_is_given_arrives_as_typed_and_is_shown() {
+fn payloads_round_trip_unchanged() {
     let store = Store::start();
     for (id, payload) in [("a", "-5"), ("b", "--- yaml\nkey: 1"), ("c", "--full")] {
         store.done(&["task", "create", "q", "--payload", payload, "--id", id]);
@@ -186,18 +186,18 @@ fn what_is_given_arrives_as_typed_and_is_shown() {
 }
 
 #[test]
-fn an_empty_list_says_so_beside_the_output() {
+fn an_empty_list_is_reported_on_stderr() {
     let store = Store::start();
-    let said = store.run(&["task", "list", "none"]);
-    assert_eq!((said.code, said.out.as_str()), (Some(0), ""));
-    assert_eq!(said.err, "no tasks in default/none\n");
+    let output = store.run(&["task", "list", "none"]);
+    assert_eq!((output.code, output.out.as_str()), (Some(0), ""));
+    assert_eq!(output.err, "no tasks in default/none\n");
     let json: Value =
         serde_json::from_str(&store.done(&["task", "list", "none", "--json"])).unwrap();
     assert_eq!(json["tasks"], json!([]));
 }
 
 #[test]
-fn commands_end_quietly_when_nobody_reads() {
+fn commands_exit_quietly_on_a_closed_pipe() {
     let store = Store::start();
     store.done(&["task", "create", "q", "--id", "a", "--payload", "b"]);
     let bucket = tempfile::tempdir().unwrap();
@@ -214,10 +214,10 @@ fn commands_end_quietly_when_nobody_reads() {
         drop(reader);
         let mut command = Command::new(TASKSTORE);
         let command = command.env("TASKSTORE_ENDPOINTS", &store.address);
-        let ended = command.args(arguments).stdout(writer).output().unwrap();
-        let said = String::from_utf8(ended.stderr).unwrap();
+        let exited = command.args(arguments).stdout(writer).output().unwrap();
+        let output = String::from_utf8(exited.stderr).unwrap();
         assert_eq!(
-            (ended.status.code(), said.as_str()),
+            (exited.status.code(), output.as_str()),
             (Some(0), ""),
             "{arguments:?}"
         );
@@ -225,31 +225,31 @@ fn commands_end_quietly_when_nobody_reads() {
 }
 
 #[test]
-fn a_store_that_is_down_is_reported_soon_with_its_endpoint_and_a_hint() {
+fn an_unreachable_store_fails_fast_with_its_endpoint_and_a_hint() {
     let endpoint = format!("{}:{}", own_address(), Ports::default().client);
     let began = Instant::now();
-    let said = run(&endpoint, &["task", "create", "q"]);
-    // The limit for people is 2 s. The machine may be busy with other work.
-    assert!(began.elapsed() < Duration::from_secs(6), "{said:?}");
-    assert_eq!(said.code, Some(1));
+    let output = run(&endpoint, &["task", "create", "q"]);
+    // The target is 2 s, with slack for a busy machine.
+    assert!(began.elapsed() < Duration::from_secs(6), "{output:?}");
+    assert_eq!(output.code, Some(1));
     for words in [&endpoint, "refused", "taskstore dev", "--endpoint"] {
-        assert!(said.err.contains(words), "{said:?}");
+        assert!(output.err.contains(words), "{output:?}");
     }
     // The client port of a member opens before its volume is formatted.
     let cluster = Cluster::blank(1);
     let member = cluster.members[0].client_address();
     let deadline = Instant::now() + PATIENCE;
-    let said = loop {
-        let said = run(&member, &["task", "stats", "q"]);
-        if !said.err.contains("refused") || Instant::now() > deadline {
-            break said;
+    let output = loop {
+        let output = run(&member, &["task", "stats", "q"]);
+        if !output.err.contains("refused") || Instant::now() > deadline {
+            break output;
         }
     };
-    assert!(said.err.contains("it expects TLS"), "{said:?}");
+    assert!(output.err.contains("it expects TLS"), "{output:?}");
 }
 
 #[test]
-fn a_store_on_this_machine_answers_at_both_addresses_of_localhost() {
+fn dev_listens_on_both_localhost_addresses() {
     let Ok(listener) = TcpListener::bind((Ipv6Addr::LOCALHOST, 0)) else {
         // The machine has no IPv6.
         return;
@@ -273,4 +273,31 @@ fn a_store_on_this_machine_answers_at_both_addresses_of_localhost() {
             std::thread::sleep(ASK_AGAIN);
         }
     }
+}
+
+#[test]
+fn bench_fails_if_the_store_is_unreachable() {
+    let endpoint = format!("{}:{}", own_address(), Ports::default().client);
+    let output = run(
+        &endpoint,
+        &["bench", "--existing", "--scenarios=create", "--seconds=1"],
+    );
+    assert_eq!(output.code, Some(1), "{output:?}");
+    assert!(output.err.contains(&endpoint), "{output:?}");
+}
+
+#[test]
+fn bench_fails_if_the_store_rejects_every_task() {
+    let store = Store::start();
+    let dir = format!("--dir={}", store.dir.path().display());
+    let bench = [
+        "bench",
+        "--existing",
+        "--scenarios=create",
+        "--seconds=1",
+        &dir,
+    ];
+    let output = store.run(&[&bench[..], &["--payload-bytes=1048577"]].concat());
+    assert_eq!(output.code, Some(1), "{output:?}");
+    assert!(output.err.contains("processed no tasks"), "{output:?}");
 }

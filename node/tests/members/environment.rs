@@ -1,4 +1,4 @@
-//! Tests the command line with nothing but the variables that other tools of S3 read too.
+//! Tests that `taskstore backup` honors the standard AWS environment variables and config files.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -21,7 +21,7 @@ const SESSION: &str = "session-of-the-role";
 /// A time that these tests do not outlive.
 const EXPIRATION: &str = "2100-01-01T00:00:00Z";
 
-/// Starts a server that exchanges the pod's token for credentials, as Amazon's does. Returns its address.
+/// Starts a mock STS that exchanges the pod's token for credentials. Returns its URL.
 async fn identity_provider(authority: &Authority) -> String {
     let (listener, url) = encrypted(authority).await;
     let exchange = async |Query(query): Query<BTreeMap<String, String>>| {
@@ -46,7 +46,7 @@ async fn identity_provider(authority: &Authority) -> String {
     url
 }
 
-/// Starts a server with an empty bucket for that role, in a region that must be named. Returns its address.
+/// Starts a mock S3 with an empty bucket, which requires the role and the region. Returns its URL.
 async fn store() -> String {
     let listener = TcpListener::bind((own_address(), 0)).await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -78,7 +78,7 @@ async fn list(home: &Path, variables: &[(&str, &str)]) -> Output {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bucket_is_found_with_the_variables_that_other_tools_read() {
+async fn the_standard_aws_variables_configure_the_bucket() {
     let home = tempfile::tempdir().unwrap();
     let written = |name: &str, text: &str| {
         let path = home.path().join(name);
@@ -108,19 +108,22 @@ async fn a_bucket_is_found_with_the_variables_that_other_tools_read() {
     assert_eq!(text(&list(home.path(), &by_key).await), "[]\n");
 
     // `aws configure` writes these files.
-    let folder = home.path().join(".aws");
-    std::fs::create_dir(&folder).unwrap();
+    let dir = home.path().join(".aws");
+    std::fs::create_dir(&dir).unwrap();
     let credentials = format!(
         "[default]\naws_access_key_id = id\naws_secret_access_key = s\naws_session_token = {SESSION}\n"
     );
-    std::fs::write(folder.join("credentials"), credentials).unwrap();
+    std::fs::write(dir.join("credentials"), credentials).unwrap();
     let config = format!("[default]\nregion = eu-north-1\nendpoint_url = {store}\n");
-    std::fs::write(folder.join("config"), config).unwrap();
+    std::fs::write(dir.join("config"), config).unwrap();
     assert_eq!(text(&list(home.path(), &[]).await), "[]\n");
 
     std::fs::write(&token, "token-of-another-pod").unwrap();
-    let refused = list(home.path(), &by_identity).await;
-    let told = String::from_utf8_lossy(&refused.stderr).into_owned();
+    let rejected = list(home.path(), &by_identity).await;
+    let stderr = String::from_utf8_lossy(&rejected.stderr).into_owned();
     let words = "credentials are not accepted: InvalidIdentityToken: Not a pod.";
-    assert!(!refused.status.success() && told.contains(words), "{told}");
+    assert!(
+        !rejected.status.success() && stderr.contains(words),
+        "{stderr}"
+    );
 }

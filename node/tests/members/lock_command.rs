@@ -1,4 +1,4 @@
-//! Tests `taskstore lock`: one command at a time, which ends with its lock.
+//! Tests `taskstore lock`: mutual exclusion, and termination of the command when the lock is lost.
 
 use std::io::{BufRead, BufReader, Lines};
 use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
@@ -15,7 +15,7 @@ struct Locked {
 impl Locked {
     fn start(store: &Store, options: &[&str], script: &str) -> Locked {
         let mut child = Command::new(TASKSTORE)
-            .args(["lock", "door"])
+            .args(["lock", "deploy"])
             .args(options)
             .args(["--", "sh", "-c", script])
             .env("TASKSTORE_ENDPOINTS", &store.address)
@@ -69,13 +69,13 @@ fn until_term_is_caught(child: &Child) {
 const HOLD: &str = "echo $TASKSTORE_LOCK_TOKEN; cat";
 
 #[test]
-fn one_command_at_a_time_has_the_lock_and_a_greater_token_than_the_last() {
+fn the_lock_is_exclusive_and_fencing_tokens_increase() {
     let store = Store::start();
     let mut first = Locked::start(&store, &[], HOLD);
     let token: u64 = first.line().parse().unwrap();
-    let taken = store.run(&["lock", "door", "--wait", "0s", "-E", "9", "true"]);
+    let taken = store.run(&["lock", "deploy", "--wait", "0s", "-E", "9", "true"]);
     assert_eq!(taken.code, Some(9));
-    assert!(taken.err.contains("door is taken"), "{taken:?}");
+    assert!(taken.err.contains("deploy is held"), "{taken:?}");
 
     let mut second = Locked::start(&store, &[], HOLD);
     let record = store.done(&["record", "list"]);
@@ -91,9 +91,9 @@ fn one_command_at_a_time_has_the_lock_and_a_greater_token_than_the_last() {
 }
 
 #[test]
-fn exit_codes_and_signals_are_passed_on() {
+fn exit_codes_and_signals_are_forwarded() {
     let store = Store::start();
-    let code = |command: &[&str]| store.run(&[&["lock", "door"], command].concat()).code;
+    let code = |command: &[&str]| store.run(&[&["lock", "deploy"], command].concat()).code;
     assert_eq!(code(&["sh", "-c", "exit 7"]), Some(7));
     assert_eq!(code(&["--", "sh", "-c", "kill -KILL $$"]), Some(137));
     assert_eq!(code(&["/does/not/exist"]), Some(127));
@@ -113,15 +113,15 @@ fn exit_codes_and_signals_are_passed_on() {
 }
 
 #[test]
-fn a_command_ends_with_its_lock() {
+fn losing_the_lock_terminates_the_command() {
     let store = Store::start();
     let script = "trap 'echo asked' TERM; echo; while :; do sleep 0.1; done";
-    let mut deaf = Locked::start(&store, &["--lease", "3s", "-E", "9"], script);
-    deaf.line();
-    // The store does not answer any more, and nobody can know whether the lease goes on.
+    let mut ignores_term = Locked::start(&store, &["--lease", "3s", "-E", "9"], script);
+    ignores_term.line();
+    // The store stops responding, so the lease cannot be extended.
     signal(&store.child, "-STOP");
-    assert_eq!(deaf.line(), "asked");
-    let ended = deaf.end();
+    assert_eq!(ignores_term.line(), "asked");
+    let ended = ignores_term.end();
     signal(&store.child, "-CONT");
     assert_eq!(ended.code(), Some(9));
 }
@@ -130,13 +130,13 @@ fn a_command_ends_with_its_lock() {
 fn a_value_is_written_under_the_lock_and_stays_for_the_next_holder() {
     let store = Store::start();
     let put =
-        format!("{TASKSTORE} record put door 'phase 2' --if-locked > /dev/null; echo $?; cat");
+        format!("{TASKSTORE} record put deploy 'phase 2' --if-locked > /dev/null; echo $?; cat");
     let mut first = Locked::start(&store, &[], &put);
     assert_eq!(first.line(), "0");
-    let other = store.run(&["record", "put", "door", "phase 1"]);
+    let other = store.run(&["record", "put", "deploy", "phase 1"]);
     assert_eq!(other.code, Some(1), "only the holder changes it: {other:?}");
     assert!(first.end().success());
-    let get = ["lock", "door", TASKSTORE, "record", "get", "door"];
+    let get = ["lock", "deploy", TASKSTORE, "record", "get", "deploy"];
     assert_eq!(store.done(&get), "phase 2");
 }
 
@@ -151,25 +151,25 @@ fn is_running(pid: &str) -> bool {
 }
 
 #[test]
-fn nothing_of_a_command_is_left_for_the_next_holder_if_its_lock_is_killed() {
+fn no_descendant_survives_sigkill_of_the_holder() {
     let store = Store::start();
     let mut killed = Locked::start(&store, &["--lease", "3s"], &format!("{NESTED} cat"));
     let nested = killed.line();
     assert!(is_running(&nested));
     killed.child.kill().unwrap();
-    assert_eq!(store.run(&["lock", "door", "true"]).code, Some(0));
+    assert_eq!(store.run(&["lock", "deploy", "true"]).code, Some(0));
     assert!(!is_running(&nested));
 }
 
 #[test]
-fn nothing_of_a_command_is_left_for_the_next_holder_if_its_lock_is_told_to_end() {
+fn no_descendant_survives_sigterm_of_the_holder() {
     let store = Store::start();
-    let mut told = Locked::start(&store, &["--lease", "3s"], &format!("{NESTED} cat"));
-    let nested = told.line();
-    signal(&told.child, "-TERM");
-    assert_eq!(store.run(&["lock", "door", "true"]).code, Some(0));
+    let mut holder = Locked::start(&store, &["--lease", "3s"], &format!("{NESTED} cat"));
+    let nested = holder.line();
+    signal(&holder.child, "-TERM");
+    assert_eq!(store.run(&["lock", "deploy", "true"]).code, Some(0));
     assert!(!is_running(&nested));
-    told.end();
+    holder.end();
 }
 
 #[test]
@@ -183,9 +183,9 @@ fn a_command_whose_guard_is_killed_ends_before_the_lock_is_free() {
 }
 
 #[test]
-fn all_that_a_command_has_started_on_a_terminal_ends_with_its_lock() {
+fn losing_the_lock_terminates_descendants_on_a_terminal() {
     let store = Store::start();
-    let typed = format!("{TASKSTORE} lock door --lease 3s -E 9 -- sh -c \"$NESTED wait\"");
+    let typed = format!("{TASKSTORE} lock deploy --lease 3s -E 9 -- sh -c \"$NESTED wait\"");
     let mut terminal = Command::new("script");
     terminal.args(["-qec", &typed, "/dev/null"]);
     terminal

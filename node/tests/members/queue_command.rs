@@ -1,4 +1,4 @@
-//! Tests `taskstore queue` and `taskstore apply` as people and scripts use them.
+//! Tests `taskstore queue` and `taskstore apply`.
 
 use std::io::Write;
 use std::process::{Command, Stdio};
@@ -10,14 +10,14 @@ use crate::command_line::{Store, TASKSTORE};
 const FILE: &str = "\
 queues:
   mail:
-    running_max: 5
-    keep: 2d
+    max_concurrency: 5
+    retention: 2d
     paused: true
 ---
 queues:
   sms:
-    starts_max: 100
-    starts_per: 1m
+    rate_limit: 100
+    rate_period: 1m
 ";
 
 fn queue(store: &Store, name: &str) -> Value {
@@ -26,39 +26,39 @@ fn queue(store: &Store, name: &str) -> Value {
 }
 
 #[test]
-fn only_the_rules_that_are_named_change() {
+fn only_the_given_settings_change() {
     let store = Store::start();
     let set = |options: &[&str]| store.done(&[&["queue", "set", "mail"], options].concat());
     assert_eq!(
-        set(&["--running-max", "5", "--keep", "2d"]),
-        "queue mail: running_max default -> 5\nqueue mail: keep default -> 2d\n"
+        set(&["--max-concurrency", "5", "--retention", "2d"]),
+        "queue mail: max_concurrency default -> 5\nqueue mail: retention default -> 2d\n"
     );
     assert_eq!(
-        set(&["--running-max", "10"]),
-        "queue mail: running_max 5 -> 10\n"
+        set(&["--max-concurrency", "10"]),
+        "queue mail: max_concurrency 5 -> 10\n"
     );
-    assert_eq!(set(&["--running-max", "10"]), "queue mail: unchanged\n");
+    assert_eq!(set(&["--max-concurrency", "10"]), "queue mail: unchanged\n");
     assert_eq!(queue(&store, "mail")["rules"]["keep_ms"], 172_800_000);
-    set(&["--keep", "default"]);
+    set(&["--retention", "default"]);
     assert_eq!(queue(&store, "mail")["rules"]["keep_ms"], 0);
-    for (options, code, said) in [
-        (&["--keep", "30"][..], 2, "with its unit"),
-        (&["--running-max", "0"], 2, "more than 0, or default"),
-        (&[], 2, "--running-max"),
+    for (options, code, expected) in [
+        (&["--retention", "30"][..], 2, "with a unit"),
+        (&["--max-concurrency", "0"], 2, "greater than 0, or default"),
+        (&[], 2, "--max-concurrency"),
         (
-            &["--attempts-max", "1001"],
+            &["--max-attempts", "1001"],
             1,
             "attempts_max must be 0 to 1000",
         ),
     ] {
-        let refused = store.run(&[&["queue", "set", "mail"], options].concat());
-        assert_eq!(refused.code, Some(code), "{refused:?}");
-        assert!(refused.err.contains(said), "{refused:?}");
+        let rejected = store.run(&[&["queue", "set", "mail"], options].concat());
+        assert_eq!(rejected.code, Some(code), "{rejected:?}");
+        assert!(rejected.err.contains(expected), "{rejected:?}");
     }
 }
 
 #[test]
-fn a_paused_queue_is_listed_as_such_and_its_tasks_say_why_they_wait() {
+fn a_pause_shows_in_the_queue_list_and_in_the_wait_reason() {
     let store = Store::start();
     store.done(&["task", "create", "mail", "--id", "a", "--group", "ada"]);
     assert_eq!(store.done(&["queue", "pause", "mail"]), "mail is paused\n");
@@ -69,10 +69,7 @@ fn a_paused_queue_is_listed_as_such_and_its_tasks_say_why_they_wait() {
         "{listed}"
     );
     let task = store.done(&["task", "get", "a"]);
-    for line in [
-        "waits         because the queue is paused",
-        "group         ada",
-    ] {
+    for line in ["waiting       the queue is paused", "group         ada"] {
         assert!(task.contains(line), "{task}");
     }
     assert_eq!(
@@ -88,27 +85,27 @@ fn a_paused_queue_is_listed_as_such_and_its_tasks_say_why_they_wait() {
 }
 
 #[test]
-fn a_file_is_applied_as_a_whole_and_once() {
+fn apply_validates_first_and_is_idempotent() {
     let store = Store::start();
     let file = store.dir.path().join("queues.yaml");
     let apply = |text: &str, more: &[&str]| {
         std::fs::write(&file, text).unwrap();
         store.run(&[&["apply", "-f", file.to_str().unwrap()], more].concat())
     };
-    let changes = "queue mail: running_max default -> 5\nqueue mail: keep default -> 2d\n\
+    let changes = "queue mail: max_concurrency default -> 5\nqueue mail: retention default -> 2d\n\
                    queue mail: paused false -> true\n\
-                   queue sms: starts_max default -> 100\nqueue sms: starts_per default -> 1m\n";
+                   queue sms: rate_limit default -> 100\nqueue sms: rate_period default -> 1m\n";
     for mistake in [
-        FILE.replace("starts_max", "start_max"),
+        FILE.replace("rate_limit", "rate_limt"),
         FILE.replace("100", "1000001"),
         FILE.replace("sms", "mail"),
         FILE.replace("sms", "a/b"),
     ] {
-        let refused = apply(&mistake, &[]);
+        let rejected = apply(&mistake, &[]);
         assert_eq!(
-            (refused.code, refused.out.as_str()),
+            (rejected.code, rejected.out.as_str()),
             (Some(1), ""),
-            "{refused:?}"
+            "{rejected:?}"
         );
     }
     assert_eq!(apply(FILE, &["--dry-run"]).out, changes);
@@ -136,10 +133,10 @@ fn a_file_is_applied_as_a_whole_and_once() {
         apply(&late, &[]).out,
         "schedule nightly: cron \"30 2 * * *\" -> \"0 3 * * *\"\n"
     );
-    let refused = apply(&schedule("soon"), &["--dry-run"]);
+    let rejected = apply(&schedule("soon"), &["--dry-run"]);
     assert!(
-        refused.err.contains("schedule nightly: cron"),
-        "{refused:?}"
+        rejected.err.contains("schedule nightly: cron"),
+        "{rejected:?}"
     );
 
     let mut input = Command::new(TASKSTORE)
@@ -151,18 +148,18 @@ fn a_file_is_applied_as_a_whole_and_once() {
         .unwrap();
     let text = b"queues: {mail: {paused: false}}";
     input.stdin.take().unwrap().write_all(text).unwrap();
-    let said = input.wait_with_output().unwrap();
-    assert_eq!(said.stdout, b"queue mail: paused true -> false\n");
+    let output = input.wait_with_output().unwrap();
+    assert_eq!(output.stdout, b"queue mail: paused true -> false\n");
 }
 
 #[test]
 fn a_queue_is_deleted_with_its_tasks_only_on_request() {
     let store = Store::start();
-    store.done(&["queue", "set", "mail", "--running-max", "1"]);
+    store.done(&["queue", "set", "mail", "--max-concurrency", "1"]);
     store.done(&["task", "create", "mail", "--id", "a"]);
-    let refused = store.run(&["queue", "delete", "mail"]);
-    assert_eq!(refused.code, Some(1));
-    assert!(refused.err.contains("1 tasks"), "{refused:?}");
+    let rejected = store.run(&["queue", "delete", "mail"]);
+    assert_eq!(rejected.code, Some(1));
+    assert!(rejected.err.contains("1 tasks"), "{rejected:?}");
     assert!(store.done(&["task", "get", "a"]).contains("available"));
     let deleted = store.done(&["queue", "delete", "mail", "--with-tasks"]);
     assert_eq!(deleted, "mail deleted\n");
@@ -172,34 +169,34 @@ fn a_queue_is_deleted_with_its_tasks_only_on_request() {
 }
 
 #[test]
-fn what_no_file_names_is_told_and_removed_on_request() {
+fn apply_reports_unmanaged_entries_and_prunes_them_on_request() {
     let store = Store::start();
-    store.done(&["queue", "set", "old", "--keep", "2d"]);
+    store.done(&["queue", "set", "old", "--retention", "2d"]);
     store.done(&["queue", "pause", "old"]);
     store.done(&["schedule", "set", "old", "--every", "1h", "--queue", "q"]);
-    // `apply` never reports or removes the queues that `CreateQueue` of SQS has made.
-    store.done(&["queue", "set", "of-sqs", "--keep", "2d"]);
+    // `apply` ignores queues created through SQS `CreateQueue`.
+    store.done(&["queue", "set", "of-sqs", "--retention", "2d"]);
     store.done(&["record", "put", "sqs/queues/of-sqs", "{}"]);
     let file = store.dir.path().join("queues.yaml");
     let apply = |text: &str, more: &[&str]| {
         std::fs::write(&file, text).unwrap();
         store.run(&[&["apply", "-f", file.to_str().unwrap()], more].concat())
     };
-    let queues = "queues: {mail: {running_max: 5}}";
-    let told = apply(queues, &[]).err;
-    assert!(told.starts_with("queue old: in the store"), "{told}");
+    let queues = "queues: {mail: {max_concurrency: 5}}";
+    let reported = apply(queues, &[]).err;
     assert!(
-        !told.contains("schedule"),
-        "schedules have another file: {told}"
+        reported.starts_with("queue old: not in any file"),
+        "{reported}"
+    );
+    assert!(
+        !reported.contains("schedule"),
+        "schedules have another file: {reported}"
     );
     let both = format!("{queues}\nschedules: {{}}");
     apply(&both, &["--prune", "--dry-run"]);
     assert_eq!(queue(&store, "old")["paused"], true);
     let pruned = apply(&both, &["--prune"]).err;
-    assert_eq!(
-        pruned,
-        "queue old: rules taken back\nschedule old: deleted\n"
-    );
+    assert_eq!(pruned, "queue old: settings reset\nschedule old: deleted\n");
     assert_eq!(apply(&both, &[]).err, "");
     assert_eq!(queue(&store, "old")["paused"], false);
 }
@@ -207,7 +204,7 @@ fn what_no_file_names_is_told_and_removed_on_request() {
 #[test]
 fn workers_are_listed_with_their_tasks() {
     let store = Store::start();
-    assert_eq!(store.run(&["workers"]).err, "no worker has a task\n");
+    assert_eq!(store.run(&["workers"]).err, "no running tasks\n");
     for (queue, id) in [("mail", "m1"), ("mail", "m2"), ("reports", "r1")] {
         store.done(&["task", "create", queue, "--id", id]);
     }
@@ -232,4 +229,49 @@ fn workers_are_listed_with_their_tasks() {
             .contains("worker        web-1")
     );
     assert!(store.done(&["task", "list", "reports"]).contains("web-1"));
+}
+
+#[test]
+fn a_schedule_in_a_file_takes_a_list_of_labels() {
+    let store = Store::start();
+    let file = store.dir.path().join("queues.yaml");
+    let yaml = "schedules: {report: {queue: q, every: 1h, task: {labels: [yearly, two words]}}}";
+    std::fs::write(&file, yaml).unwrap();
+    let apply = ["apply", "-f", file.to_str().unwrap()];
+    assert_eq!(store.done(&apply), "schedule report: created\n");
+    assert_eq!(store.done(&apply), "schedule report: unchanged\n");
+    store.done(&["schedule", "run", "report"]);
+    let listed: Value =
+        serde_json::from_str(&store.done(&["task", "list", "q", "--json"])).unwrap();
+    assert_eq!(
+        listed["tasks"][0]["labels"],
+        serde_json::json!(["yearly", "two words"])
+    );
+}
+
+#[test]
+fn length_and_size_limits_are_set_by_flag_and_by_file() {
+    let store = Store::start();
+    store.done(&[
+        "queue",
+        "set",
+        "mail",
+        "--max-length",
+        "100",
+        "--max-bytes",
+        "200MiB",
+    ]);
+    let settings = &queue(&store, "mail")["rules"];
+    assert_eq!(settings["max_length"], 100);
+    assert_eq!(settings["max_bytes"], 200 << 20);
+    let file = store.dir.path().join("queues.yaml");
+    std::fs::write(
+        &file,
+        "queues: {mail: {max_length: default, max_bytes: 1GiB}}",
+    )
+    .unwrap();
+    assert_eq!(
+        store.done(&["apply", "-f", file.to_str().unwrap()]),
+        "queue mail: max_length 100 -> default\nqueue mail: max_bytes 200MiB -> 1GiB\n"
+    );
 }

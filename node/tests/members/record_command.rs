@@ -1,4 +1,4 @@
-//! Tests `taskstore record` as people and scripts use it.
+//! Tests `taskstore record`.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::command_line::{Store, TASKSTORE, run};
 
 #[test]
-fn a_value_comes_back_byte_by_byte() {
+fn values_round_trip_unchanged() {
     let store = Store::start();
     for value in ["products-v2", "two\nlines\n", "-5", "--- yaml", ""] {
         store.done(&["record", "put", "k", value]);
@@ -65,11 +65,11 @@ fn a_script_can_tell_an_unmet_condition_from_an_error() {
     store.done(&["record", "delete", "k"]);
     let absent = store.run(&["record", "get", "k"]);
     assert_eq!((absent.code, absent.out.as_str()), (Some(1), ""));
-    assert_eq!(absent.err, "there is no record default/k\n");
+    assert_eq!(absent.err, "record default/k not found\n");
     assert_eq!(store.run(&["record", "put", "k"]).code, Some(2));
     assert_eq!(store.run(&["record", "put", "$k", "a"]).code, Some(2));
     let locked = store.run(&["record", "delete", "k", "--if-locked"]);
-    assert!(locked.err.contains("`taskstore lock` runs"), "{locked:?}");
+    assert!(locked.err.contains("under `taskstore lock`"), "{locked:?}");
     let nobody = format!("{}:{}", own_address(), Ports::default().client);
     assert_eq!(run(&nobody, &["record", "get", "k"]).code, Some(2));
 }
@@ -80,7 +80,7 @@ fn a_list_has_all_pages_in_the_order_of_the_keys() {
     let large = "x".repeat(200_000);
     let file = store.dir.path().join("large");
     std::fs::write(&file, &large).unwrap();
-    // The values do not fit into one answer.
+    // The values do not fit into one response.
     for number in 0..30 {
         let key = format!("all/{number:02}");
         store.done(&["record", "put", &key, "--file", file.to_str().unwrap()]);
@@ -102,7 +102,7 @@ fn a_list_has_all_pages_in_the_order_of_the_keys() {
 }
 
 #[test]
-fn a_watch_shows_what_is_there_and_then_each_change() {
+fn a_watch_lists_the_records_and_then_streams_changes() {
     let store = Store::start();
     store.done(&["record", "put", "session/1", "ada"]);
     let mut watch = Command::new(TASKSTORE)
@@ -119,7 +119,7 @@ fn a_watch_shows_what_is_there_and_then_each_change() {
     assert!(next().starts_with("session/2  eve  revision "));
     assert!(
         next().starts_with("session/2  deleted, revision "),
-        "it ends by itself"
+        "the TTL expires"
     );
     store.done(&["record", "delete", "session/1"]);
     assert!(next().starts_with("session/1  deleted, revision "));

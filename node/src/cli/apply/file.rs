@@ -1,49 +1,49 @@
-//! The file of `taskstore apply`. Errors name the place of what is wrong.
+//! Parses the YAML files of `taskstore apply`. Errors carry the path and position.
 
 use std::fmt;
 use std::marker::PhantomData;
 
 use prost::Name;
 use serde::Deserialize;
-use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, Visitor};
+use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde_json::Value;
 use taskstore_api::v1;
 
 use super::schedule::Schedule;
-use crate::cli::queue::{Wanted, queue_settings};
+use crate::cli::fields::names::alias;
 use crate::cli::fields::{Setting, Values, settings};
+use crate::cli::queue::{QueueSettings, queue_settings};
 use server::protocol::{self, Kind};
 
-/// Least likeness, from 0 to 1, of a wrong name and the name that was probably meant.
-const ALIKE: f64 = 0.7;
+/// Minimum Jaro similarity, from 0 to 1, for a "did you mean" suggestion.
+const SIMILARITY_MIN: f64 = 0.7;
 
-/// Fields that a schedule has by its place in the file, and those that belong to a single task.
+/// Fields that come from the command line or the map key, or that apply only to a single task.
 const NOT_IN_FILE: [&str; 5] = ["namespace", "name", "id", "not_before_ms", "parent"];
 
-/// Returns the settings that a message has in a file.
 fn settings_of(message: &'static protocol::Message) -> Vec<Setting> {
     let settings = settings(message);
     let in_file = settings.filter(|one| !NOT_IN_FILE.contains(&one.field.name));
     in_file.collect()
 }
 
-/// A document of a file. Queues and schedules that the document does not name stay as they are.
+/// One YAML document. Queues and schedules that it omits stay unchanged.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Document {
-    pub queues: Option<Entries<Wanted>>,
+    pub queues: Option<Entries<QueueSettings>>,
     pub schedules: Option<Entries<Schedule>>,
 }
 
-/// Reads all documents of a file.
 pub fn read(yaml: &str) -> Result<Vec<Document>, serde_norway::Error> {
     let documents = serde_norway::Deserializer::from_str(yaml);
     documents.map(Document::deserialize).collect()
 }
 
-impl<'de> Deserialize<'de> for Wanted {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Wanted, D::Error> {
+impl<'de> Deserialize<'de> for QueueSettings {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<QueueSettings, D::Error> {
         let settings = queue_settings().collect();
-        Fields(settings).deserialize(from).map(Wanted)
+        Fields(settings).deserialize(from).map(QueueSettings)
     }
 }
 
@@ -54,7 +54,7 @@ impl<'de> Deserialize<'de> for Schedule {
     }
 }
 
-/// The entries of a mapping whose names the user chooses, such as those of queues.
+/// A map with user-chosen keys, such as queue names. Rejects duplicate keys.
 #[derive(Debug)]
 pub struct Entries<T>(pub Vec<(String, T)>);
 
@@ -70,24 +70,24 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for EntriesOf<T> {
     type Value = Entries<T>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("names with what belongs to each")
+        f.write_str("a map of names to settings")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Entries<T>, A::Error> {
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Entries<T>, A::Error> {
         let mut entries: Vec<(String, T)> = Vec::new();
-        while let Some(name) = members.next_key_seed(Text(|name: &str| {
+        while let Some(name) = map.next_key_seed(Scalar(|name: &str| {
             match entries.iter().any(|(given, _)| given == name) {
-                true => Err(format!("{name} is given twice")),
+                true => Err(KeyError::Duplicate(name.to_owned())),
                 false => Ok(name.to_owned()),
             }
         }))? {
-            entries.push((name, members.next_value()?));
+            entries.push((name, map.next_value()?));
         }
         Ok(Entries(entries))
     }
 }
 
-/// The fields of a message, as people write them.
+/// Deserializes a map of these settings.
 struct Fields(Vec<Setting>);
 
 impl<'de> DeserializeSeed<'de> for Fields {
@@ -105,28 +105,23 @@ impl<'de> Visitor<'de> for Fields {
         write!(f, "fields such as {}", known(&self.0).join(", "))
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Values, A::Error> {
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Values, A::Error> {
         let mut values = Values::new();
-        while let Some((setting, key)) = members.next_key_seed(Text(|name: &str| {
-            let with_key = |setting: &Setting| {
-                let mut names = names(*setting);
-                let (_, key) = names.find(|(known, _)| *known == name)?;
-                Some((*setting, key))
-            };
-            let found = self.0.iter().find_map(with_key);
-            let (setting, key) = found.ok_or_else(|| unknown(name, &self.0))?;
+        while let Some((setting, key)) = map.next_key_seed(Scalar(|name: &str| {
+            let (setting, key) = find(name, &self.0)?;
             match values.contains_key(key) {
-                true => Err(format!("{name} is given twice")),
+                true => Err(KeyError::Duplicate(name.to_owned())),
                 false => Ok((setting, key)),
             }
         }))? {
-            let value: serde_json::Value = match setting.field.kind {
+            let value: Value = match setting.field.kind {
                 Kind::Message(inner) => {
                     let inner = Fields(settings_of(protocol::at(inner)));
-                    members.next_value_seed(inner)?.into()
+                    map.next_value_seed(inner)?.into()
                 }
-                _ if key != setting.field.name => members.next_value()?,
-                _ => members.next_value_seed(Text(|text: &str| setting.read(text)))?,
+                _ if setting.field.is_list => map.next_value_seed(List(setting))?,
+                _ if key != setting.field.name => map.next_value()?,
+                _ => map.next_value_seed(Scalar(|text: &str| setting.parse(text)))?,
             };
             values.insert(key.to_owned(), value);
         }
@@ -134,10 +129,10 @@ impl<'de> Visitor<'de> for Fields {
     }
 }
 
-/// Reads a single value from its text with a function, so that an error of the function has the place of the value.
-struct Text<F>(F);
+/// Parses a scalar inside the visitor, so that a parse error carries the scalar's position.
+struct Scalar<F>(F);
 
-impl<'de, T, F: FnOnce(&str) -> Result<T, String>> DeserializeSeed<'de> for Text<F> {
+impl<'de, T, P: fmt::Display, F: FnOnce(&str) -> Result<T, P>> DeserializeSeed<'de> for Scalar<F> {
     type Value = T;
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<T, D::Error> {
@@ -145,7 +140,7 @@ impl<'de, T, F: FnOnce(&str) -> Result<T, String>> DeserializeSeed<'de> for Text
     }
 }
 
-impl<T, F: FnOnce(&str) -> Result<T, String>> Visitor<'_> for Text<F> {
+impl<T, P: fmt::Display, F: FnOnce(&str) -> Result<T, P>> Visitor<'_> for Scalar<F> {
     type Value = T;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -157,48 +152,107 @@ impl<T, F: FnOnce(&str) -> Result<T, String>> Visitor<'_> for Text<F> {
     }
 }
 
-/// Returns the names of a setting in a file, each with its name in the HTTP API. A field of bytes has a second name,
-/// under which it stands as plain JSON.
-fn names(setting: Setting) -> impl Iterator<Item = (String, &'static str)> {
+/// The value of a list field: a sequence, or one scalar with space-separated items.
+struct List(Setting);
+
+impl<'de> DeserializeSeed<'de> for List {
+    type Value = Value;
+
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Value, D::Error> {
+        from.deserialize_any(self)
+    }
+}
+
+impl<'de> Visitor<'de> for List {
+    type Value = Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a list such as [a, b]")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Value, A::Error> {
+        let item = || Scalar(|text: &str| self.0.parse(text));
+        std::iter::from_fn(|| items.next_element_seed(item()).transpose()).collect()
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<Value, E> {
+        let parse = |item| self.0.parse(item).map_err(E::custom);
+        text.split_whitespace().map(parse).collect()
+    }
+
+    fn visit_u64<E: Error>(self, number: u64) -> Result<Value, E> {
+        self.visit_str(&number.to_string())
+    }
+
+    fn visit_bool<E: Error>(self, value: bool) -> Result<Value, E> {
+        self.visit_str(&value.to_string())
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<Value, E> {
+        self.visit_str("")
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+enum KeyError {
+    #[error("duplicate key {0}")]
+    Duplicate(String),
+    #[error("unknown field {key} (did you mean {closest}?)")]
+    Misspelled { key: String, closest: String },
+    #[error("unknown field {key} (expected one of {})", known.join(", "))]
+    Unknown { key: String, known: Vec<String> },
+}
+
+/// Returns the documented keys of a setting, each with its API name. A bytes field has a second key for plain JSON.
+fn keys(setting: Setting) -> impl Iterator<Item = (String, &'static str)> {
     let plain = match &setting.field.kind {
         Kind::Bytes { plain } => Some((plain.to_string(), *plain)),
         _ => None,
     };
-    let usual = (setting.name(), setting.field.name);
-    [Some(usual), plain].into_iter().flatten()
+    // An expiry is one fixed time, not a time per tick, so `expires` is not offered for a schedule's task.
+    let name = (setting.field.name != "start_by_ms").then(|| (setting.name(), setting.field.name));
+    name.into_iter().chain(plain)
 }
 
 fn known(settings: &[Setting]) -> Vec<String> {
-    let names = settings.iter().flat_map(|setting| names(*setting));
-    names.map(|(name, _)| name).collect()
+    let keys = settings.iter().flat_map(|setting| keys(*setting));
+    keys.map(|(key, _)| key).collect()
 }
 
-/// Returns the error for a field that is not there, with the name that was probably meant.
-fn unknown(name: &str, settings: &[Setting]) -> String {
-    let mut known = known(settings);
-    let alike = |known: &String| strsim::jaro(name, known);
-    known.sort_by(|a, b| alike(b).total_cmp(&alike(a)));
-    match alike(&known[0]) >= ALIKE {
-        true => format!("unknown field {name} (did you mean {}?)", known[0]),
-        false => format!("unknown field {name} (known are {})", known.join(", ")),
-    }
+/// Returns the setting that a key or its alias refers to, and the API name for its value.
+fn find(key: &str, settings: &[Setting]) -> Result<(Setting, &'static str), KeyError> {
+    let found = settings.iter().find_map(|setting| {
+        let alias = (alias(setting.field.name), setting.field.name);
+        let (_, api_name) = keys(*setting).chain([alias]).find(|(it, _)| it == key)?;
+        Some((*setting, api_name))
+    });
+    found.ok_or_else(|| {
+        let (key, mut known) = (key.to_owned(), known(settings));
+        let similarity = |known: &String| strsim::jaro(&key, known);
+        known.sort_by(|a, b| similarity(b).total_cmp(&similarity(a)));
+        if similarity(&known[0]) < SIMILARITY_MIN {
+            return KeyError::Unknown { key, known };
+        }
+        let closest = known.swap_remove(0);
+        KeyError::Misspelled { key, closest }
+    })
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_and_all_else_left_out() {
+    fn only_the_given_settings_are_read() {
         let documents = read(
             "# comments may stand alone\n---\nqueues:\n  mail:\n    running_max: 5\n    keep: 2d\n    paused: True\n  \
              index:\n---\nqueues:\n---\nqueues: {mail: {starts_per: default}}\n---\n",
         );
         let of = |document: Document| -> Vec<(String, Value)> {
             let queues = document.queues.into_iter().flat_map(|queues| queues.0);
-            let queues = queues.map(|(name, wanted)| (name, wanted.0.into()));
+            let queues = queues.map(|(name, settings)| (name, settings.0.into()));
             queues.collect()
         };
         let read: Vec<_> = documents.unwrap().into_iter().map(of).collect();
@@ -212,16 +266,20 @@ mod tests {
         assert_eq!(read, expected);
     }
 
+    fn schedule(task: &str) -> Value {
+        let documents = read(&format!(
+            "schedules: {{a: {{every: 15m, task: {{{task}}}}}}}"
+        ));
+        let schedules = documents.unwrap().remove(0).schedules.unwrap().0;
+        Value::from(schedules.into_iter().next().unwrap().1.0)
+    }
+
     #[test]
-    fn the_task_of_a_schedule_has_a_text_or_json() {
-        let task = |task: &str| {
-            let documents = read(&format!(
-                "schedules: {{a: {{every: 15m, task: {{{task}}}}}}}"
-            ));
-            let schedules = documents.unwrap().remove(0).schedules.unwrap().0;
-            Value::from(schedules.into_iter().next().unwrap().1.0)
-        };
-        let (text, plain) = (task("payload: hello, lease: 10m"), task("json: {a: [1]}"));
+    fn a_schedule_payload_is_text_or_json() {
+        let (text, plain) = (
+            schedule("payload: hello, lease: 10m"),
+            schedule("json: {a: [1]}"),
+        );
         let expected =
             json!({"every_ms": 900_000, "task": {"payload": "aGVsbG8=", "lease_ms": 600_000}});
         assert_eq!(text, expected);
@@ -229,19 +287,113 @@ mod tests {
     }
 
     #[test]
-    fn an_error_says_where_it_is_and_what_was_probably_meant() {
-        let queue = |line: &str| format!("queues:\n  mail:\n    keep: 2d\n    {line}\n");
-        for (yaml, said) in [
+    fn a_list_field_takes_a_sequence_or_a_scalar() {
+        for (yaml, labels) in [
+            ("[a, b]", json!(["a", "b"])),
+            ("[two words, 1.10]", json!(["two words", "1.10"])),
+            ("[]", json!([])),
+            ("a b", json!(["a", "b"])),
+            ("2026", json!(["2026"])),
+            ("", json!([])),
+        ] {
+            let schedule = schedule(&format!("labels: {yaml}"));
+            assert_eq!(schedule["task"]["labels"], labels, "{yaml}");
+        }
+    }
+
+    #[test]
+    fn keys_have_a_standard_name_and_an_alias() {
+        let queue = |key: &str, value: &str| {
+            let documents = read(&format!("queues: {{a: {{{key}: {value}}}}}"));
+            Value::from(documents.unwrap().remove(0).queues.unwrap().0.remove(0).1.0)
+        };
+        for (name, alias, value, expected) in [
             (
-                queue("runing_max: 5"),
-                "queues.mail: unknown field runing_max (did you mean running_max?) at line 4 column 5",
+                "max_attempts",
+                "attempts_max",
+                "5",
+                json!({"attempts_max": 5}),
             ),
-            (queue("keep_ms: 5"), "did you mean keep?"),
-            (queue("colour: red"), "known are"),
-            (queue("keep: 3d"), "keep is given twice at line 4 column 5"),
+            (
+                "max_lease_expirations",
+                "crashes_max",
+                "5",
+                json!({"crashes_max": 5}),
+            ),
+            (
+                "backoff_initial",
+                "retry_first",
+                "1s",
+                json!({"retry_ms_first": 1_000}),
+            ),
+            (
+                "backoff_max",
+                "retry_max",
+                "1s",
+                json!({"retry_ms_max": 1_000}),
+            ),
+            (
+                "max_concurrency",
+                "running_max",
+                "5",
+                json!({"running_max": 5}),
+            ),
+            (
+                "max_group_concurrency",
+                "group_running_max",
+                "5",
+                json!({"group_running_max": 5}),
+            ),
+            ("rate_limit", "starts_max", "5", json!({"starts_max": 5})),
+            (
+                "rate_period",
+                "starts_per",
+                "1s",
+                json!({"starts_per_ms": 1_000}),
+            ),
+            ("retention", "keep", "1s", json!({"keep_ms": 1_000})),
+            (
+                "retention_count",
+                "keep_tasks",
+                "5",
+                json!({"keep_tasks": 5}),
+            ),
+        ] {
+            assert_eq!(queue(name, value), expected, "{name}");
+            assert_eq!(queue(alias, value), expected, "{alias}");
+        }
+        let task = json!({"run_ms_max": 1_000, "attempts_max": 3});
+        assert_eq!(schedule("timeout: 1s, max_attempts: 3")["task"], task);
+        assert_eq!(schedule("run_max: 1s, attempts_max: 3")["task"], task);
+        assert_eq!(
+            schedule("start_by: 1s")["task"],
+            json!({"start_by_ms": 1_000})
+        );
+    }
+
+    #[test]
+    fn an_error_has_a_position_and_a_suggestion() {
+        let queue = |line: &str| format!("queues:\n  mail:\n    keep: 2d\n    {line}\n");
+        for (yaml, expected_text) in [
+            (
+                queue("max_concurency: 5"),
+                "queues.mail: unknown field max_concurency (did you mean max_concurrency?) at line 4 column 5",
+            ),
+            (queue("retention_ms: 5"), "did you mean retention?"),
+            (queue("colour: red"), "expected one of"),
+            (queue("keep: 3d"), "duplicate key keep at line 4 column 5"),
+            (queue("retention: 3d"), "duplicate key retention"),
+            (
+                "schedules: {a: {task: {labels: {b: c}}}}".to_owned(),
+                "schedules.a.task.labels: invalid type: map, expected a list",
+            ),
+            (
+                "schedules: {a: {task: {expires: 1h}}}".to_owned(),
+                "unknown field expires",
+            ),
             (
                 queue("running_max: many"),
-                "queues.mail.running_max: must be a whole number",
+                "queues.mail.running_max: must be an integer",
             ),
             (
                 queue("running_max: [5]"),
@@ -255,19 +407,16 @@ mod tests {
                 "queue:\n".to_owned(),
                 "unknown field `queue`, expected `queues`",
             ),
-            ("queues: {a: , a: }".to_owned(), "a is given twice"),
+            ("queues: {a: , a: }".to_owned(), "duplicate key a"),
             (
                 "schedules: {a: {task: {jsn: 1}}}".to_owned(),
                 "schedules.a.task: unknown field jsn (did you mean json?)",
             ),
-            (
-                "queues: [mail]".to_owned(),
-                "names with what belongs to each",
-            ),
+            ("queues: [mail]".to_owned(), "a map of names to settings"),
             ("queues: [".to_owned(), "at line"),
         ] {
-            let refused = read(&yaml).unwrap_err().to_string();
-            assert!(refused.contains(said), "{yaml}: {refused}");
+            let error = read(&yaml).unwrap_err().to_string();
+            assert!(error.contains(expected_text), "{yaml}: {error}");
         }
     }
 }

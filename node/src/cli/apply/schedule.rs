@@ -1,20 +1,19 @@
-//! The schedules in the file of `taskstore apply`. Each is written down as a whole, as for `taskstore schedule set`.
+//! Applies a schedule from a file. Like `taskstore schedule set`, it replaces the whole definition.
 
 use prost::Name;
 use serde_json::json;
 use taskstore_api::v1;
 
-use crate::cli::queue::check;
-use crate::cli::fields::{Values, changes, message, settings, values};
 use crate::cli::connection::Session;
+use crate::cli::fields::{Values, changes, message, settings, values};
+use crate::cli::queue::validate;
 use server::protocol;
 
 #[derive(Debug)]
 pub struct Schedule(pub Values);
 
 impl Schedule {
-    /// Sets the schedule in the store, or with `dry_run` only checks whether the store would take it. Returns it as it
-    /// then is, and a description of each change.
+    /// Sets the schedule, or only validates it in a dry run. Returns the resulting schedule and the changes.
     pub async fn apply(
         &self,
         store: &Session,
@@ -29,15 +28,15 @@ impl Schedule {
             Err(error) if error.reason() == "SCHEDULE_NOT_FOUND" => None,
             found => Some(found?),
         };
-        let mut wanted = self.0.clone();
-        wanted.insert("namespace".to_owned(), store.namespace.as_str().into());
-        wanted.insert("name".to_owned(), name.into());
-        wanted.entry("task").or_insert_with(|| json!({}));
-        // Somebody may have paused the schedule by hand.
+        let mut desired = self.0.clone();
+        desired.insert("namespace".to_owned(), store.namespace.as_str().into());
+        desired.insert("name".to_owned(), name.into());
+        desired.entry("task").or_insert_with(|| json!({}));
+        // Keep a manual pause unless the file sets `paused`.
         let is_paused = before.as_ref().is_some_and(|before| before.paused);
-        wanted.entry("paused").or_insert(is_paused.into());
-        let set: v1::SetScheduleRequest = message(&wanted)?;
-        let after: v1::Schedule = message(&wanted)?;
+        desired.entry("paused").or_insert(is_paused.into());
+        let set: v1::SetScheduleRequest = message(&desired)?;
+        let after: v1::Schedule = message(&desired)?;
         let settings = settings(protocol::message(v1::SetScheduleRequest::NAME));
         let changes = match &before {
             Some(before) => changes(settings, &values(before), &values(&after)),
@@ -46,7 +45,7 @@ impl Schedule {
         match before {
             Some(before) if changes.is_empty() => Ok((before, changes)),
             _ if dry_run => {
-                check(set)?;
+                validate(set)?;
                 Ok((after, changes))
             }
             _ => Ok((store.client.set_schedule(set).await?, changes)),

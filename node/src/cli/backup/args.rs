@@ -1,4 +1,4 @@
-//! The arguments of `taskstore backup`, and the values that they describe.
+//! The arguments of `taskstore backup`.
 
 use std::path::PathBuf;
 
@@ -13,95 +13,95 @@ use backup::layout::BackupName;
 
 #[derive(Debug, Clone, Args)]
 pub struct BackupArgs {
-    /// Prints JSON.
+    /// Print JSON.
     #[arg(long, global = true, display_order = 900)]
     pub json: bool,
     #[command(flatten, next_help_heading = "Object storage options")]
-    pub at: BucketArgs,
+    pub bucket_args: BucketArgs,
     #[command(subcommand)]
     pub action: Action,
 }
 
-/// Where the backups are.
 #[derive(Debug, Clone, Args)]
 pub struct BucketArgs {
-    /// s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///folder
+    /// Backup location: s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///path.
     #[arg(long, global = true, env = "TASKSTORE_BACKUP_URL", default_value = "")]
     pub url: String,
-    /// The store's endpoint, http(s)://host:port, if it is not the provider's own. AWS_ENDPOINT_URL says the same.
+    /// Custom object storage endpoint, as http(s)://host:port. Also read from AWS_ENDPOINT_URL.
     #[arg(long = "endpoint", global = true)]
     pub endpoint: Option<String>,
-    /// S3: the bucket's region. AWS_REGION says the same.
+    /// S3 region. Also read from AWS_REGION.
     #[arg(long, global = true)]
     pub region: Option<String>,
-    /// Puts the bucket (S3) or the account (Azure) into the path instead of the host's name. Not needed where the
-    /// endpoint is an IP address or S3 has no host for the bucket there.
+    /// Use path-style addressing for the bucket (S3) or account (Azure). Automatic if the endpoint is an IP address or
+    /// the S3 bucket's host name does not resolve.
     #[arg(long, global = true)]
     pub path_style: bool,
-    /// Azure: the storage account. AZURE_STORAGE_ACCOUNT says the same.
+    /// Azure storage account. Also read from AZURE_STORAGE_ACCOUNT.
     #[arg(long, global = true)]
     pub account: Option<String>,
-    /// File with certificate authorities in PEM, trusted in addition to the public ones.
+    /// PEM file with CAs to trust in addition to the public ones.
     #[arg(long, global = true)]
     pub ca_file: Option<PathBuf>,
-    /// Folder with the credentials, one file for each value (AWS_ACCESS_KEY_ID, …). Without it they come from the
-    /// environment or from the files of `aws configure`.
+    /// Directory with credentials, one file per value (such as AWS_ACCESS_KEY_ID). The default is the environment or
+    /// the files of `aws configure`.
     #[arg(long, global = true)]
     pub credentials_dir: Option<PathBuf>,
-    /// Folder with the keys that encrypt backups: one file for each, named by the key's id, with 32 bytes in
-    /// Base64.
+    /// Directory with encryption keys: one file per key id, with 32 bytes in Base64.
     #[arg(long, global = true)]
     pub encryption_keys_dir: Option<PathBuf>,
-    /// Cluster id of the store, if the bucket holds the backups of several stores.
+    /// Cluster id, if the bucket has backups of several stores.
     #[arg(long, global = true)]
     pub cluster_id: Option<String>,
-    /// Incarnation of the store, if the bucket holds the backups of several incarnations.
+    /// Incarnation (cluster epoch), if the bucket has backups of several.
     #[arg(long, global = true)]
     pub incarnation: Option<u16>,
 }
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum Action {
-    /// Makes a running member write a backup, over its admin port.
+    /// Request a backup from a running member, over its admin port.
     Create(Create),
-    /// Lists every backup, including unfinished and unreadable ones.
+    /// List all backups, including unfinished and unreadable ones.
     List,
-    /// Shows a backup's manifest.
+    /// Show a backup's manifest.
     Inspect {
-        /// Name of the backup.
+        /// Backup name.
         name: String,
     },
-    /// Reads a whole backup and verifies it.
+    /// Read a whole backup and verify its checksums.
     Verify {
-        /// Name of the backup.
+        /// Backup name.
         name: String,
-        /// Also reads the log that was shipped after the backup, to its end.
+        /// Also verify the log shipped after the backup.
         #[arg(long)]
         with_log: bool,
     },
-    /// Rehearses a restore, and checks that the previous backup and the log lead to the newest backup.
-    Drill {
-        /// Folder for temporary files. The drill needs room there for a snapshot and a new member's volume.
-        #[arg(long, default_value_os_t = std::env::temp_dir())]
+    /// Run a restore test, and check that replaying the log over the previous backup reproduces the newest one.
+    #[command(alias = "drill")]
+    TestRestore {
+        /// Directory for temporary files. Needs space for a snapshot and a member's volume. The default is the system's
+        /// temporary directory.
+        #[arg(long, default_value_os_t = std::env::temp_dir(), hide_default_value = true)]
         scratch_dir: PathBuf,
     },
-    /// Downloads a backup to this disk as one snapshot file, and verifies it.
+    /// Download a backup as one snapshot file and verify it.
     Export {
-        /// Name of the backup.
+        /// Backup name.
         name: String,
-        /// The file to write.
+        /// Output file.
         file: PathBuf,
     },
-    /// Deletes a backup.
+    /// Delete a backup.
     Delete {
-        /// Name of the backup.
+        /// Backup name.
         name: String,
     },
-    /// Deletes the backups that need not be kept, but never the newest one.
+    /// Delete backups according to a retention policy. The newest backup is always kept.
     Prune(Prune),
-    /// Checks that these credentials may do everything that backups need.
+    /// Check that the credentials have all permissions that backups need.
     Check {
-        /// Cluster id of the store that will write there. The store need not have written anything yet.
+        /// Cluster id of the store that will write backups. It does not need to have any yet.
         #[arg(default_value = "check")]
         cluster: String,
     },
@@ -109,39 +109,38 @@ pub enum Action {
 
 #[derive(Debug, Clone, Args)]
 pub struct Create {
-    /// Name of the backup. If there is one of this name already, it is shown.
+    /// Backup name. If it already exists, that backup is shown.
     pub name: String,
-    /// The member's admin port, host:port. The member must reach the bucket, not this process.
+    /// The member's admin address, as host:port. The member, not this command, connects to the bucket.
     #[arg(long)]
     pub admin: String,
-    /// The name in the member's certificate, m<number>.i<incarnation>.<cluster id>.taskstore
+    /// Name in the member's certificate: `m<number>.i<incarnation>.<cluster id>.taskstore`.
     #[arg(long)]
     pub server_name: String,
-    /// Folder with the operator's ca.crt, tls.crt and tls.key.
+    /// Directory with the operator's ca.crt, tls.crt and tls.key.
     #[arg(long)]
     pub admin_tls_dir: PathBuf,
-    /// Folder with the credentials, below the member's --backup-credentials-dir. Without it the member's own
-    /// identity is used.
+    /// Credentials, as a subdirectory of the member's --backup-credentials-dir. The default is the member's own
+    /// identity.
     #[arg(long, default_value = "")]
     pub credentials: String,
-    /// Folder with the encryption keys, also below --backup-credentials-dir. Without it the backup is not
-    /// encrypted.
+    /// Encryption keys, as a subdirectory of --backup-credentials-dir. Without it, the backup is not encrypted.
     #[arg(long, default_value = "")]
     pub encryption_keys: String,
-    /// Limits how fast the member uploads. Without it there is no limit.
-    #[arg(long, default_value_t = 0, hide_default_value = true)]
-    pub bytes_per_second_max: u64,
+    /// Upload rate limit. The default is unlimited.
+    #[arg(long, alias = "bytes-per-second-max", value_name = "BYTES")]
+    pub max_bytes_per_second: Option<u64>,
 }
 
 #[derive(Debug, Clone, Args)]
 pub struct Prune {
-    /// Deletes all backups but this many of the newest.
+    /// Keep only this many of the newest backups.
     #[arg(long)]
     pub keep_count: Option<usize>,
-    /// Deletes backups that are older than this many days.
+    /// Delete backups older than this many days.
     #[arg(long)]
     pub keep_days: Option<u64>,
-    /// Name of a backup that is kept in any case; may be given more than once.
+    /// Backup to keep regardless of the policy. Repeatable.
     #[arg(long = "in-use")]
     pub in_use: Vec<String>,
 }
@@ -149,7 +148,7 @@ pub struct Prune {
 impl BucketArgs {
     pub fn destination(&self) -> anyhow::Result<Destination> {
         if self.url.is_empty() {
-            anyhow::bail!("name the bucket with --url, such as s3://bucket/prefix");
+            anyhow::bail!("--url is required, such as s3://bucket/prefix");
         }
         let read = |file: &PathBuf| {
             let text = std::fs::read_to_string(file);
@@ -168,7 +167,7 @@ impl BucketArgs {
 
     pub fn credentials(&self) -> Credentials {
         match &self.credentials_dir {
-            Some(folder) => Credentials::Folder(folder.clone()),
+            Some(dir) => Credentials::Folder(dir.clone()),
             None => Credentials::Environment,
         }
     }
@@ -189,7 +188,7 @@ impl Create {
                 encryption_keys: self.encryption_keys.clone(),
             }),
             name,
-            bytes_per_second_max: self.bytes_per_second_max,
+            bytes_per_second_max: self.max_bytes_per_second.unwrap_or(0),
             ..v1::BackupRequest::default()
         })
     }

@@ -1,12 +1,12 @@
-//! Prints what a bucket holds: as text for people, or as JSON for programs.
+//! Text and JSON output for backups.
 
 use std::path::Path;
 
 use serde_json::{Value, json};
 use taskstore_api::v1;
 
-use crate::cli::output::{tell, time};
 use crate::cli::output::table::{line, print_table};
+use crate::cli::output::{print_json_or, time};
 use backup::drill::Drilled;
 use backup::list::{Listed, State};
 use backup::log::replay::Reached;
@@ -27,7 +27,7 @@ const COLUMNS: [&str; 9] = [
 ];
 
 pub fn restored(is_json: bool, facts: &Facts, data_dir: &Path) {
-    tell(is_json, facts, || {
+    print_json_or(is_json, facts, || {
         println!(
             "restored {} up to index {}, {}: {} tasks, state hash {}",
             facts.backup,
@@ -36,7 +36,10 @@ pub fn restored(is_json: bool, facts: &Facts, data_dir: &Path) {
             facts.tasks,
             facts.state_hash
         );
-        println!("run it: taskstore dev --data-dir {}", data_dir.display());
+        println!(
+            "start it with: taskstore dev --data-dir {}",
+            data_dir.display()
+        );
     });
 }
 
@@ -45,7 +48,7 @@ pub fn listed(is_json: bool, all: &[(Lineage, Vec<Listed>)]) {
         let rows = listed.iter();
         rows.map(move |listed| row(lineage, listed))
     });
-    tell(is_json, &rows.collect::<Vec<_>>(), || {
+    print_json_or(is_json, &rows.collect::<Vec<_>>(), || {
         if all.is_empty() {
             eprintln!("no backups");
         }
@@ -97,11 +100,11 @@ pub fn verified(is_json: bool, manifest: &Manifest, log: Option<Reached>) {
             "begins_anew_at": log.begins_anew,
         })),
     });
-    tell(is_json, &found, || {
+    print_json_or(is_json, &found, || {
         let with = manifest.encryption.as_ref();
-        let encrypted = with.map(|with| format!(", encrypted with the key {}", with.key_id));
+        let encrypted = with.map(|with| format!(", encrypted with key {}", with.key_id));
         println!(
-            "{} is good: {} parts, {} bytes, {} tasks{}{}",
+            "{} verified: {} parts, {} bytes, {} tasks{}{}",
             manifest.name,
             manifest.parts.len(),
             manifest.snapshot.bytes,
@@ -111,23 +114,23 @@ pub fn verified(is_json: bool, manifest: &Manifest, log: Option<Reached>) {
         );
         let Some(log) = log else { return };
         println!(
-            "the log behind it is good: {} segments up to index {}, {}",
+            "shipped log verified: {} segments up to index {}, {}",
             log.segments,
             log.last.index,
             time(log.wall_time_ms.max(manifest.wall_time_ms))
         );
         if let Some(index) = log.begins_anew {
-            println!("the log breaks off there; from index {index} on it follows another backup");
+            println!("the log has a gap there, and resumes at index {index} after another backup");
         }
     });
 }
 
-pub fn drilled(is_json: bool, drilled: &Drilled) {
-    tell(is_json, drilled, || {
+pub fn restore_tested(is_json: bool, drilled: &Drilled) {
+    print_json_or(is_json, drilled, || {
         let restorable = &drilled.restorable;
         let backup = &restorable.backup;
         println!(
-            "a restore of {backup} and the log behind it gives {} tasks at index {}, {}, state hash {}",
+            "restored {backup} and its shipped log: {} tasks at index {}, {}, state hash {}",
             restorable.tasks,
             restorable.log_id.index,
             time(restorable.wall_time_ms),
@@ -135,10 +138,12 @@ pub fn drilled(is_json: bool, drilled: &Drilled) {
         );
         match (&drilled.compared, &drilled.gap) {
             (Some(before), _) => {
-                println!("{before} and the log behind it lead to the same state as {backup}")
+                println!("replaying the log over {before} reproduces {backup}")
             }
             (None, Some(gap)) => {
-                println!("no log leads to {backup} from the backup before it: {gap} is not there")
+                println!(
+                    "the log between the previous backup and {backup} has a gap: {gap} is missing"
+                )
             }
             (None, None) => println!("{backup} is the only backup"),
         }
@@ -157,7 +162,7 @@ pub fn created(is_json: bool, facts: &v1::BackupFacts) {
         "bytes": facts.bytes,
         "state_hash": facts.state_hash,
     });
-    tell(is_json, &found, || {
+    print_json_or(is_json, &found, || {
         println!(
             "{} complete: index {index}, {} tasks, {} bytes{}",
             of.name,
@@ -168,7 +173,7 @@ pub fn created(is_json: bool, facts: &v1::BackupFacts) {
     });
 }
 
-/// Returns an empty text if the hash is unknown, as for an encrypted backup.
+/// The hash is unknown for an encrypted backup.
 fn state(hash: &str) -> String {
     match hash {
         "" => String::new(),

@@ -1,5 +1,5 @@
-//! Notices that a data folder is a copy. People copy the folder of a running store, and each of its files is then from
-//! a slightly later moment than the one before. The copy should serve what was there when the copying began.
+//! Detects a copied data directory. If the store was running, its files were copied at slightly different times. The
+//! copy should serve the state from when copying began.
 
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -8,11 +8,11 @@ use std::path::Path;
 
 use storage::identity::Home;
 
-/// Holds its own inode number. A copy of it is another file, with another number.
+/// Contains its own inode number, which no longer matches in a copy.
 const INODE_FILE: &str = "inode";
 
-/// Prepares the store of a copied folder for its first start. Returns whether the folder is a copy.
-pub fn admit(data_dir: &Path, home: Option<&Home>) -> io::Result<bool> {
+/// Prepares a copied store for its first start. Returns whether the directory is a copy.
+pub fn accept(data_dir: &Path, home: Option<&Home>) -> io::Result<bool> {
     let path = data_dir.join(INODE_FILE);
     let file = OpenOptions::new().create(true).append(true).open(&path)?;
     let number = file.metadata()?.ino().to_string();

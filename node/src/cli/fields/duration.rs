@@ -1,18 +1,40 @@
-//! Durations as people write them: `500ms`, `90s`, `15m`, `1h30m`, `7d`.
+//! Parses and formats durations such as `500ms`, `1h30m` and `7d`, and times relative to now.
 
 use std::time::Duration;
 
-use jiff::{SignedDuration, Span, SpanRelativeTo};
+use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp, Zoned};
 
-/// Reads a duration for clap. A number without a unit is refused, because nobody can tell which is meant.
-pub fn parse(text: &str) -> Result<Duration, String> {
+use super::InvalidValue;
+
+/// Rejects a number without a unit as ambiguous.
+pub fn parse(text: &str) -> Result<Duration, InvalidValue> {
     let signed = |span: Span| span.to_duration(SpanRelativeTo::days_are_24_hours());
-    let read = text.parse().and_then(signed);
-    let read = read.and_then(|signed: SignedDuration| Duration::try_from(signed));
-    read.map_err(|_| "must be a time with its unit, such as 500ms, 90s, 15m or 7d".to_owned())
+    let parsed = text.parse().and_then(signed);
+    let parsed = parsed.and_then(|signed: SignedDuration| Duration::try_from(signed));
+    parsed.map_err(|_| InvalidValue::Duration)
 }
 
-/// Returns whole milliseconds, at least 1 for a duration above 0: in requests 0 means none.
+/// Parses a timestamp, or a duration before now, as Unix milliseconds.
+pub fn parse_past(text: &str) -> Result<u64, InvalidValue> {
+    parse_time(text, Span::negate)
+}
+
+/// Parses a timestamp, or a duration after now, as Unix milliseconds.
+pub fn parse_future(text: &str) -> Result<u64, InvalidValue> {
+    parse_time(text, |span| span)
+}
+
+fn parse_time(text: &str, direction: fn(Span) -> Span) -> Result<u64, InvalidValue> {
+    let relative = || {
+        let span = direction(text.parse().ok()?);
+        Some(Zoned::now().checked_add(span).ok()?.timestamp())
+    };
+    let time = text.parse::<Timestamp>().ok().or_else(relative);
+    let ms = time.and_then(|time| u64::try_from(time.as_millisecond()).ok());
+    ms.ok_or(InvalidValue::Time)
+}
+
+/// Rounds up to whole milliseconds, because 0 means "unset" in a request.
 pub fn ms(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }
@@ -25,8 +47,8 @@ const UNITS: [(u64, &str); 5] = [
     (1, "ms"),
 ];
 
-/// Writes milliseconds as `parse` reads them, in the largest unit that needs no fraction.
-pub fn exact(ms: u64) -> String {
+/// Uses the largest unit that needs no fraction, so that `parse` returns the same value.
+pub fn format(ms: u64) -> String {
     let mut units = UNITS.into_iter();
     let unit = units.find(|(size, _)| ms > 0 && ms.is_multiple_of(*size));
     let (size, unit) = unit.unwrap_or((1, "ms"));
@@ -38,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_people_write_is_read_and_a_bare_number_is_refused() {
+    fn a_duration_needs_a_unit() {
         for (text, expected) in [
             ("500ms", 500),
             ("90s", 90_000),
@@ -52,13 +74,23 @@ mod tests {
             assert_eq!(parse(text).map(ms), Ok(expected), "{text}");
         }
         for text in ["", "90", "-5m", "5m ago", "soon", "1mo"] {
-            let refused = parse(text).expect_err(text);
-            assert!(refused.contains("with its unit"), "{text}: {refused}");
+            assert_eq!(parse(text), Err(InvalidValue::Duration), "{text}");
         }
     }
 
     #[test]
-    fn what_is_written_reads_as_the_same() {
+    fn a_time_is_absolute_or_relative_to_now() {
+        let now = || Timestamp::now().as_millisecond() as u64;
+        let before = now();
+        let (past, future) = (parse_past("1h").unwrap(), parse_future("1h").unwrap());
+        let now = before..=now();
+        assert!(now.contains(&(past + 3_600_000)) && now.contains(&(future - 3_600_000)));
+        assert_eq!(parse_future("1970-01-01T00:01Z"), Ok(60_000));
+        assert_eq!(parse_future("60000"), Err(InvalidValue::Time));
+    }
+
+    #[test]
+    fn a_formatted_duration_parses_to_the_same_value() {
         for (length, written) in [
             (0, "0ms"),
             (1_500, "1500ms"),
@@ -66,7 +98,7 @@ mod tests {
             (3_600_000, "1h"),
             (172_800_000, "2d"),
         ] {
-            assert_eq!(exact(length), written);
+            assert_eq!(format(length), written);
             assert_eq!(parse(written).map(ms), Ok(length));
         }
     }

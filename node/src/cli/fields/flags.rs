@@ -1,5 +1,4 @@
-//! The fields of a message as options of the command line, named and described as in the protocol. A new field needs no
-//! code here.
+//! Derives clap arguments from the fields of an API message.
 
 use std::marker::PhantomData;
 
@@ -10,47 +9,48 @@ use clap::error::Error;
 use clap::{Arg, ArgAction, ArgMatches, Command, FromArgMatches};
 use prost::{Message, Name};
 use serde_json::Value;
-use taskstore_api::Method;
+use taskstore_api::{Method, v1};
 
-use super::{Setting, Values, message};
+use super::{InvalidValue, Setting, Values, duration, message, names};
 use server::json::read_parameters;
 use server::protocol::{self, Field, Kind};
 
-/// Which fields of a message a command has.
-pub trait Options: Clone + Send + Sync + 'static {
+/// Selects the fields of a message that a command exposes.
+pub trait Flags: Clone + Send + Sync + 'static {
     type Of: Message + Name + Default;
-    /// Fields that are given by their place, and not by name.
-    const PLACES: &[&str] = &[];
-    /// Fields that the command lacks, or has in its own way.
-    const WITHOUT: &[&str] = &[];
-    /// The option without which the others mean nothing.
-    const NEEDED: Option<&str> = None;
-    /// Whether names and values are those of files: `--keep 2d` instead of `--keep-ms 172800000`.
-    const AS_IN_FILES: bool = false;
+    const POSITIONAL: &[&str] = &[];
+    /// Fields that the command does not offer, or handles itself.
+    const OMITTED: &[&str] = &[];
+    /// A flag that all the others require.
+    const REQUIRES: Option<&str> = None;
+    /// Arguments that cannot be combined with any of these flags.
+    const CONFLICTS_WITH: &[&str] = &[];
+    /// Whether every flag takes a value as in an `apply` file, so that it can also be reset.
+    const IS_SETTINGS: bool = false;
 }
 
-/// The options of a command that makes one call. The ids and names that the call is about are given by their place.
+/// The arguments of a command that makes one API call.
 pub type Request<Q> = Fields<Call<Q>>;
 
 #[derive(Debug, Clone)]
 pub struct Call<Q>(PhantomData<Q>);
 
-impl<Q: Method + Name> Options for Call<Q> {
+impl<Q: Method + Name> Flags for Call<Q> {
     type Of = Q;
-    const PLACES: &[&str] = &["id", "name", "queue", "queues"];
-    /// `key` names the lease of a record, and `--full` sets the view.
-    const WITHOUT: &[&str] = &["key", "view", "min_revision"];
+    const POSITIONAL: &[&str] = &["id", "name", "queue", "queues"];
+    /// `key` applies only to record leases, and `--full` sets the view.
+    const OMITTED: &[&str] = &["key", "view", "min_revision"];
 }
 
-/// The values that a command line gives to the fields of a message.
+/// The field values given on the command line.
 #[derive(Debug, Clone)]
 pub struct Fields<O> {
     pub given: Values,
     of: PhantomData<O>,
 }
 
-impl<O: Options> Fields<O> {
-    /// Returns the message, with the namespace if it has one.
+impl<O: Flags> Fields<O> {
+    /// Builds the message, adding the namespace if it has that field.
     pub fn message(&self, namespace: &str) -> anyhow::Result<O::Of> {
         let mut values = self.given.clone();
         if protocol::message(O::Of::NAME).field("namespace").is_some() {
@@ -60,54 +60,114 @@ impl<O: Options> Fields<O> {
     }
 }
 
-fn fields<O: Options>() -> impl Iterator<Item = &'static Field> {
+fn fields<O: Flags>() -> impl Iterator<Item = &'static Field> {
     let fields = protocol::message(O::Of::NAME).fields.iter();
-    fields.filter(|field| field.name != "namespace" && !O::WITHOUT.contains(&field.name))
+    fields.filter(|field| field.name != "namespace" && !O::OMITTED.contains(&field.name))
 }
 
-/// Returns the names by which clap knows the options of a message.
-pub fn names<O: Options>() -> impl Iterator<Item = &'static str> {
+/// Returns the clap ids of the documented flags.
+pub fn ids<O: Flags>() -> impl Iterator<Item = &'static str> {
     fields::<O>().map(|field| field.name)
 }
 
-/// Returns the name of an option. Where there may be several values, the option names a single one.
-fn option(field: &Field) -> String {
-    let name = field.name.replace('_', "-");
+/// Spells a name as a flag. A repeatable flag is singular.
+fn flag(name: &str, is_list: bool) -> String {
+    let name = name.replace('_', "-");
     match name.strip_suffix('s') {
-        Some(single) if field.is_list => single.to_owned(),
+        Some(singular) if is_list => singular.to_owned(),
         _ if name == "lease-token" => "token".to_owned(),
         _ => name,
     }
 }
 
-fn argument<O: Options>(field: &'static Field) -> Arg {
-    let name = field.name;
-    let argument = Arg::new(name).help(field.about.trim_end_matches('.'));
-    if O::AS_IN_FILES {
-        let setting = Setting::of(protocol::message(O::Of::NAME), field);
-        return argument
-            .long(setting.name().replace('_', "-"))
-            .value_name(setting.form())
-            .value_parser(move |text: &str| setting.read(text));
+/// The API describes times in milliseconds, so their flags need help text of their own.
+fn help(message: &str, field: &'static Field) -> &'static str {
+    match (message, field.name) {
+        (v1::NewTask::NAME, "lease_ms") => "Lease duration for each attempt. The default is 30s",
+        (v1::ClaimRequest::NAME, "lease_ms") => "Lease duration. The default is each task's own",
+        (v1::ExtendRequest::NAME, "lease_ms") => {
+            "Lease duration from now. The default is the original duration"
+        }
+        (v1::ClaimRequest::NAME, "wait_ms") => "How long to wait for a task, up to 60s",
+        (v1::GetRequest::NAME, "wait_ms") => "How long to wait for the task to finish, up to 60s",
+        (_, "not_before_ms") => {
+            "Earliest start: a delay such as 10m, or a timestamp such as 2026-01-31T08:00Z"
+        }
+        (_, "start_by_ms") => {
+            "Discard the task if it has not started by then: a duration from now, or a timestamp"
+        }
+        (_, "finished_before_ms") => {
+            "Only tasks that finished before then: an age such as 7d, or a timestamp"
+        }
+        (_, "run_ms_max") => {
+            "Fail an attempt that runs longer than this, even if its lease is extended"
+        }
+        (_, "retry_after_ms") => "Delay before the next attempt, instead of the queue's backoff",
+        (_, "delay_ms") => "Delay before the task is available again",
+        (_, "retry_ms_first") => {
+            "Delay before the first retry. It doubles with each failure. The default is 1s"
+        }
+        (_, "retry_ms_max") => "Maximum delay between retries. The default is 1h",
+        (_, "starts_per_ms") => "Sliding window of --rate-limit. The default is 1s",
+        (_, "keep_ms") => "How long completed tasks are retained. The default is 1d",
+        _ => field.about.trim_end_matches('.'),
     }
-    let is_place = O::PLACES.contains(&name);
-    let argument = match is_place {
-        true => argument.required(true),
-        false => argument.long(option(field)).required(field.is_required),
-    };
-    let argument = match O::NEEDED.filter(|needed| *needed != name) {
-        Some(needed) => argument.requires(needed),
-        None => argument,
-    };
-    if is_switch::<O>(field) {
-        return argument.action(ArgAction::SetTrue);
+}
+
+/// Returns the documented flag of a field, followed by its millisecond flag if it has one.
+fn arguments<O: Flags>(field: &'static Field) -> impl Iterator<Item = Arg> {
+    let has_ms_flag = names::is_milliseconds(field.name) && !O::IS_SETTINGS;
+    // `--lease-ms 500` takes a different value from `--lease 500ms`, so it cannot be a clap alias.
+    let ms_flag = has_ms_flag.then(|| {
+        let argument = Arg::new(ms_id(field)).long(flag(field.name, false));
+        with_api_value::<O>(argument.hide(true).conflicts_with(field.name), field)
+    });
+    let arguments = std::iter::once(documented::<O>(field)).chain(ms_flag);
+    arguments.map(|argument| {
+        let argument = argument.conflicts_with_all(O::CONFLICTS_WITH);
+        match O::REQUIRES.filter(|required| *required != field.name) {
+            Some(required) => argument.requires(required),
+            None => argument,
+        }
+    })
+}
+
+fn ms_id(field: &Field) -> String {
+    format!("{}:ms", field.name)
+}
+
+fn documented<O: Flags>(field: &'static Field) -> Arg {
+    let setting = Setting::of(protocol::message(O::Of::NAME), field);
+    let name = flag(&setting.name(), field.is_list);
+    let argument = Arg::new(field.name)
+        .help(help(O::Of::NAME, field))
+        .value_name(name.replace('-', "_").to_uppercase());
+    if O::POSITIONAL.contains(&field.name) {
+        let values = if field.is_list { usize::MAX } else { 1 };
+        return with_api_value::<O>(argument.required(true).num_args(1..=values), field);
     }
-    let argument = match field.is_list {
-        true if is_place => argument.num_args(1..),
-        true => argument.action(ArgAction::Append),
-        false => argument,
+    let alias = flag(&names::alias(field.name), field.is_list);
+    let has_alias = alias != name && (O::IS_SETTINGS || !setting.is_time());
+    let argument = argument.long(name).aliases(has_alias.then_some(alias));
+    let argument = argument.required(field.is_required);
+    let time = |argument: Arg, parse: fn(&str) -> Result<u64, InvalidValue>| {
+        let parser = move |text: &str| parse(text).map(Value::from);
+        argument.value_name("TIME").value_parser(parser)
     };
-    let argument = argument.value_name(option(field).replace('-', "_").to_uppercase());
+    match field.name {
+        "not_before_ms" | "start_by_ms" => time(argument, duration::parse_future),
+        "finished_before_ms" => time(argument, duration::parse_past),
+        _ if O::IS_SETTINGS || setting.is_time() || setting.is_size() => argument
+            .value_name(setting.value_name())
+            .value_parser(move |text: &str| setting.parse(text)),
+        _ if is_switch::<O>(field) => argument.value_name(None).action(ArgAction::SetTrue),
+        _ if field.is_list => with_api_value::<O>(argument.action(ArgAction::Append), field),
+        _ => with_api_value::<O>(argument, field),
+    }
+}
+
+/// Makes an argument accept what the HTTP API accepts for the field as a query parameter.
+fn with_api_value<O: Flags>(argument: Arg, field: &'static Field) -> Arg {
     if let Kind::Name(names) = &field.kind {
         let names = names.all().into_iter().map(str::to_lowercase);
         let names = PossibleValuesParser::new(names);
@@ -120,18 +180,21 @@ fn argument<O: Options>(field: &'static Field) -> Arg {
         };
         let one = [(field.name.to_owned(), text.clone())];
         let read = read_parameters(protocol::message(O::Of::NAME), &[], &one);
-        read.map(|_| Value::from(text))
-            .map_err(|problem| problem.detail)
+        let value = match (&field.kind, text.parse::<u64>()) {
+            (Kind::Number { .. }, Ok(number)) => Value::from(number),
+            _ => Value::from(text),
+        };
+        read.map(|_| value).map_err(|problem| problem.detail)
     })
 }
 
-fn is_switch<O: Options>(field: &Field) -> bool {
-    matches!(field.kind, Kind::Flag) && !O::AS_IN_FILES
+fn is_switch<O: Flags>(field: &Field) -> bool {
+    matches!(field.kind, Kind::Flag) && !O::IS_SETTINGS
 }
 
-impl<O: Options> clap::Args for Fields<O> {
+impl<O: Flags> clap::Args for Fields<O> {
     fn augment_args(command: Command) -> Command {
-        command.args(fields::<O>().map(argument::<O>))
+        command.args(fields::<O>().flat_map(arguments::<O>))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -139,17 +202,18 @@ impl<O: Options> clap::Args for Fields<O> {
     }
 }
 
-impl<O: Options> FromArgMatches for Fields<O> {
+impl<O: Flags> FromArgMatches for Fields<O> {
     fn from_arg_matches(found: &ArgMatches) -> Result<Self, Error> {
         let value = |field: &Field| {
             if is_switch::<O>(field) {
                 return found.get_flag(field.name).then(|| true.into());
             }
-            let mut values = found.get_many::<Value>(field.name)?;
+            let by_ms_flag = || found.try_get_many::<Value>(&ms_id(field)).ok().flatten();
+            let mut values = found.get_many::<Value>(field.name).or_else(by_ms_flag)?;
             if !field.is_list {
                 return values.next().cloned();
             }
-            // One option may name several values.
+            // One flag may hold several comma-separated values.
             let items = values.filter_map(Value::as_str);
             Some(items.flat_map(|text| text.split(',')).collect())
         };

@@ -1,4 +1,4 @@
-//! Runs the command under the lock: passes signals on to it, and has it ended when the lock is lost.
+//! Runs the command under the lock: forwards signals, and terminates it when the lock is lost.
 
 use std::io;
 use std::os::unix::process::ExitStatusExt;
@@ -10,86 +10,85 @@ use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 
 use super::signals::Signals;
-use super::{BY_SIGNAL, LockArgs, descendants, guard};
+use super::{LockArgs, SIGNAL_BASE, descendants, guard};
 use crate::cli::fields::duration;
 
 /// How long a signal waits for a command that is still being started.
-const START: Duration = Duration::from_secs(1);
+const SPAWN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How the command ended.
-pub enum Ended {
-    /// The command ended with this exit code, as shells tell it.
-    With(i32),
-    /// The lock was lost before, and all that the command had started was ended.
-    Lost,
+pub enum Outcome {
+    /// The exit code, in the shell's convention.
+    Exited(i32),
+    /// The command and its descendants were terminated.
+    LockLost,
 }
 
-/// Returns the process that runs the command of these arguments.
+/// Builds the guard process, which runs the command.
 pub fn guarded(args: &LockArgs) -> Command {
     let mut command = Command::new("/proc/self/exe");
-    let lease = duration::exact(duration::ms(args.lease));
+    let lease = duration::format(duration::ms(args.lease));
     command
         .arg0("taskstore")
         .args(["lock", "--guard-of", &getpid().as_raw_pid().to_string()])
         .args(["--lease", &lease, "--"])
         .arg(&args.name)
         .args(&args.command)
-        // Whoever kills the whole group of this process leaves the guard alive.
+        // The guard must survive a kill of this process group.
         .process_group(0);
     command
 }
 
-/// Runs the command to its end. Once `lost` resolves, all that it has started is ended.
+/// Waits for the command. If `lost` resolves first, terminates it and its descendants.
 pub async fn run(
     mut guarded: Command,
     signals: &mut Signals,
     lost: impl Future<Output = ()>,
     lease: Duration,
-) -> io::Result<Ended> {
-    // If the guard is killed, its descendants come here.
+) -> io::Result<Outcome> {
+    // If the guard is killed, its descendants are reparented to this process.
     set_child_subreaper(Some(getpid()))?;
     let child = guarded.spawn()?;
     let id = child.id().and_then(|id| Pid::from_raw(id as i32));
     let mut running = Running {
         guard: id.expect("a process has an id until it was waited for"),
         child,
-        is_told_to_end: false,
+        is_terminating: false,
     };
     let status = tokio::select! {
-        status = running.end(signals) => status?,
+        status = running.wait(signals) => status?,
         () = lost => {
-            running.lose(signals, lease).await?;
-            return Ok(Ended::Lost);
+            running.terminate(signals, lease).await?;
+            return Ok(Outcome::LockLost);
         }
     };
-    // A shell that a signal ends leaves its programs running, and so does a guard that was killed.
-    if running.is_told_to_end || status.code().is_none() {
-        descendants::end(getpid(), guard::grace(lease)).await;
+    // A shell killed by a signal leaves its children running, and so does a killed guard.
+    if running.is_terminating || status.code().is_none() {
+        descendants::terminate(getpid(), guard::grace(lease)).await;
     }
-    let by_signal = || BY_SIGNAL + status.signal().unwrap_or(0);
-    Ok(Ended::With(status.code().unwrap_or_else(by_signal)))
+    let by_signal = || SIGNAL_BASE + status.signal().unwrap_or(0);
+    Ok(Outcome::Exited(status.code().unwrap_or_else(by_signal)))
 }
 
 struct Running {
     child: Child,
     guard: Pid,
-    /// Whether a signal has come that asks programs to end.
-    is_told_to_end: bool,
+    /// Whether a termination signal has arrived.
+    is_terminating: bool,
 }
 
 impl Running {
-    /// Tells the guard to end the command, and ends the command itself if the guard was stopped or killed.
-    async fn lose(&mut self, signals: &mut Signals, lease: Duration) -> io::Result<()> {
-        eprintln!("taskstore: the lock is lost; the command is ended");
+    /// Asks the guard to terminate the command, and does so itself if the guard is stopped or dead.
+    async fn terminate(&mut self, signals: &mut Signals, lease: Duration) -> io::Result<()> {
+        eprintln!("taskstore: lock lost; terminating the command");
         let _ = kill_process(self.guard, guard::LOST);
-        let patience = guard::grace(lease) + lease / 24;
-        let _ = timeout(patience, self.end(signals)).await;
-        descendants::end(getpid(), Duration::ZERO).await;
+        let limit = guard::grace(lease) + lease / 24;
+        let _ = timeout(limit, self.wait(signals)).await;
+        descendants::terminate(getpid(), Duration::ZERO).await;
         Ok(())
     }
 
-    /// Waits for the command's end, and passes signals on until then.
-    async fn end(&mut self, signals: &mut Signals) -> io::Result<ExitStatus> {
+    /// Forwards signals until the command exits.
+    async fn wait(&mut self, signals: &mut Signals) -> io::Result<ExitStatus> {
         let on_terminal = guard::on_terminal();
         loop {
             let signal = tokio::select! {
@@ -97,12 +96,12 @@ impl Running {
                 signal = signals.next() => signal,
                 status = self.child.wait() => return status,
             };
-            self.is_told_to_end |= ![Signal::USR1, Signal::USR2].contains(&signal);
+            self.is_terminating |= ![Signal::USR1, Signal::USR2].contains(&signal);
             let is_from_terminal = [Signal::INT, Signal::QUIT].contains(&signal);
             if on_terminal && is_from_terminal {
                 continue;
             }
-            let Ok(command) = timeout(START, self.command()).await else {
+            let Ok(command) = timeout(SPAWN_TIMEOUT, self.command()).await else {
                 continue;
             };
             let sent = match on_terminal {

@@ -1,5 +1,5 @@
-//! All processes that a command has started, also those whose parents have ended: the kernel gives them to the next
-//! ancestor that asks for them.
+//! Finds and terminates the descendants of a process. This includes orphans, which the kernel reparents to the nearest
+//! subreaper.
 
 use std::collections::HashMap;
 use std::fs;
@@ -8,43 +8,44 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// Time between two looks for processes that are left.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Ends all descendants of a process: with SIGTERM, and with SIGKILL what is left after the grace time.
-pub async fn end(ancestor: Pid, grace: Duration) {
+/// Sends SIGTERM to all descendants, and SIGKILL to those that outlive the grace period.
+pub async fn terminate(ancestor: Pid, grace: Duration) {
     let until = Instant::now() + grace;
-    send(&of(ancestor), Signal::TERM);
+    send(&descendants(ancestor), Signal::TERM);
     let ended = async {
-        while !of(ancestor).is_empty() {
-            sleep(LOOK_EVERY).await;
+        while !descendants(ancestor).is_empty() {
+            sleep(POLL_INTERVAL).await;
         }
     };
     if timeout_at(until, ended).await.is_ok() {
         return;
     }
-    // A process may have started another one while the list was read.
+    // A process may fork while the list is being read.
     loop {
-        let left = of(ancestor);
+        let left = descendants(ancestor);
         if left.is_empty() {
             return;
         }
         send(&left, Signal::KILL);
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Returns the first process that this one has started, if that has not ended. Later children are adopted ones.
+/// Returns the oldest live child. Younger children are adopted orphans.
 pub fn first_child(parent: Pid) -> Option<Pid> {
-    let children = running().into_iter().filter(|row| row.parent == parent);
-    let first = children.min_by_key(|row| (row.started, row.id.as_raw_pid()));
-    first.map(|row| row.id)
+    let children = running()
+        .into_iter()
+        .filter(|process| process.parent == parent);
+    let first = children.min_by_key(|process| (process.started, process.id.as_raw_pid()));
+    first.map(|process| process.id)
 }
 
-fn of(ancestor: Pid) -> Vec<Pid> {
+fn descendants(ancestor: Pid) -> Vec<Pid> {
     let mut children: HashMap<Pid, Vec<Pid>> = HashMap::new();
-    for row in running() {
-        children.entry(row.parent).or_default().push(row.id);
+    for process in running() {
+        children.entry(process.parent).or_default().push(process.id);
     }
     let mut found = children.remove(&ancestor).unwrap_or_default();
     let mut at = 0;
@@ -58,41 +59,41 @@ fn of(ancestor: Pid) -> Vec<Pid> {
 
 fn send(processes: &[Pid], signal: Signal) {
     for id in processes {
-        // A process that has ended meanwhile needs no signal.
+        // The process may have exited already.
         let _ = kill_process(*id, signal);
     }
 }
 
-struct Row {
+struct Process {
     id: Pid,
     parent: Pid,
-    /// Ticks since the machine has started.
+    /// Clock ticks since boot.
     started: u64,
 }
 
-/// Lists the processes of this machine or container that have not ended.
-fn running() -> Vec<Row> {
+/// Lists the live processes in this PID namespace.
+fn running() -> Vec<Process> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     let stats = entries.filter_map(|entry| {
         let id: i32 = entry.file_name().to_str()?.parse().ok()?;
         let stat = fs::read_to_string(entry.path().join("stat")).ok()?;
-        read(Pid::from_raw(id)?, &stat)
+        parse_stat(Pid::from_raw(id)?, &stat)
     });
     stats.collect()
 }
 
-/// Reads `/proc/ID/stat`. A process that has ended and was not waited for yet is left out.
-fn read(id: Pid, stat: &str) -> Option<Row> {
-    // The second field is the program's name in brackets, which may have any character.
+/// Parses `/proc/ID/stat`. Returns `None` for a zombie.
+fn parse_stat(id: Pid, stat: &str) -> Option<Process> {
+    // The second field is the process name in parentheses, and may contain any character.
     let (_, fields) = stat.rsplit_once(')')?;
     let fields: Vec<&str> = fields.split_whitespace().collect();
-    let has_ended = matches!(*fields.first()?, "Z" | "X");
-    let row = Row {
+    let has_exited = matches!(*fields.first()?, "Z" | "X");
+    let process = Process {
         id,
         parent: Pid::from_raw(fields.get(1)?.parse().ok()?)?,
         started: fields.get(19)?.parse().ok()?,
     };
-    (!has_ended).then_some(row)
+    (!has_exited).then_some(process)
 }
 
 #[cfg(test)]
@@ -100,13 +101,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_may_have_any_name() {
+    fn the_process_name_may_contain_parentheses() {
         let id = Pid::from_raw(7).unwrap();
         let stat = |state: &str| {
             format!("7 (a) b 1) {state} 3 7 7 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0 4711 0")
         };
-        let row = read(id, &stat("S")).unwrap();
-        assert_eq!((row.parent.as_raw_pid(), row.started), (3, 4711));
-        assert!(read(id, &stat("Z")).is_none());
+        let process = parse_stat(id, &stat("S")).unwrap();
+        assert_eq!((process.parent.as_raw_pid(), process.started), (3, 4711));
+        assert!(parse_stat(id, &stat("Z")).is_none());
     }
 }

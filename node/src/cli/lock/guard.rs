@@ -1,5 +1,5 @@
-//! Stands between `taskstore lock` and the command, and ends all that the command has started when the lock is lost, or
-//! when `taskstore lock` itself is killed and can end nothing any more.
+//! The process between `taskstore lock` and the command. It terminates the command and its descendants when the lock is
+//! lost or `taskstore lock` is killed.
 
 use std::io::{self, ErrorKind, IsTerminal};
 use std::os::unix::process::CommandExt;
@@ -14,21 +14,21 @@ use rustix::process::{
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::signals::Signals;
-use super::{BY_SIGNAL, LockArgs, NOT_FOUND, NOT_RUN, code, descendants};
+use super::{LockArgs, NOT_EXECUTABLE, NOT_FOUND, SIGNAL_BASE, code, descendants};
 
-/// Tells the guard that the lock is lost. The kernel sends it when `taskstore lock` has ended.
+/// Notifies the guard that the lock is lost. The kernel also sends it when `taskstore lock` dies.
 pub const LOST: Signal = Signal::POWER;
 
-/// Runs the command to its end and returns its exit code, as shells do.
+/// Runs the command and returns its exit code, in the shell's convention.
 pub async fn run(args: LockArgs, holder: Pid) -> anyhow::Result<ExitCode> {
-    // The holder passes signals on to the command. Those that reach the guard as well have no further effect.
+    // The holder forwards signals to the command, so the guard catches and ignores them.
     let _signals = Signals::listen()?;
     let mut lost = signal(SignalKind::from_raw(LOST.as_raw()))?;
-    let mut child_ended = signal(SignalKind::child())?;
+    let mut child_exited = signal(SignalKind::child())?;
     set_child_subreaper(Some(getpid()))?;
     set_parent_process_death_signal(Some(LOST))?;
     if getppid() != Some(holder) {
-        return Ok(code(BY_SIGNAL + LOST.as_raw()));
+        return Ok(code(SIGNAL_BASE + LOST.as_raw()));
     }
     let (program, arguments) = args.command.split_first().expect("clap requires a command");
     let mut command = Command::new(program);
@@ -38,36 +38,35 @@ pub async fn run(args: LockArgs, holder: Pid) -> anyhow::Result<ExitCode> {
     });
     let child = match command.spawn() {
         Ok(child) => Pid::from_child(&child),
-        Err(error) => return Ok(not_run(Path::new(program), &error)),
+        Err(error) => return Ok(spawn_failed(Path::new(program), &error)),
     };
     loop {
-        if let Some(status) = ended(child)? {
+        if let Some(status) = reap(child)? {
             return Ok(code(status));
         }
         tokio::select! {
-            _ = child_ended.recv() => {}
+            _ = child_exited.recv() => {}
             _ = lost.recv() => break,
         }
     }
-    descendants::end(getpid(), grace(args.lease)).await;
-    Ok(code(BY_SIGNAL + Signal::TERM.as_raw()))
+    descendants::terminate(getpid(), grace(args.lease)).await;
+    Ok(code(SIGNAL_BASE + Signal::TERM.as_raw()))
 }
 
-/// On a terminal the command is in the process group of the terminal, where it can read and gets Ctrl-C. Elsewhere it
-/// has a group of its own, so that signals reach whatever it has started, too.
+/// On a terminal, the command joins the foreground process group, so that it can read input and gets Ctrl-C. Elsewhere
+/// it has its own group, so that signals also reach its descendants.
 pub fn on_terminal() -> bool {
     io::stdin().is_terminal() || io::stdout().is_terminal() || io::stderr().is_terminal()
 }
 
-/// Returns how long the command may take to end. A lock is lost when a third of its lease is left, and the next holder
-/// may begin after that.
+/// The time between SIGTERM and SIGKILL. It must be shorter than the third of the lease that remains when the lock
+/// counts as lost.
 pub fn grace(lease: Duration) -> Duration {
     lease / 4
 }
 
-/// Waits for processes that have ended, the adopted ones included. Returns the exit code of the command if it is among
-/// them.
-fn ended(command: Pid) -> io::Result<Option<i32>> {
+/// Reaps exited children, including adopted ones. Returns the command's exit code if it is among them.
+fn reap(command: Pid) -> io::Result<Option<i32>> {
     while let Some((id, status)) = wait(WaitOptions::NOHANG)? {
         if id == command {
             return Ok(Some(exit_code(status)));
@@ -77,14 +76,14 @@ fn ended(command: Pid) -> io::Result<Option<i32>> {
 }
 
 fn exit_code(status: WaitStatus) -> i32 {
-    let by_signal = || BY_SIGNAL + status.terminating_signal().unwrap_or(0);
+    let by_signal = || SIGNAL_BASE + status.terminating_signal().unwrap_or(0);
     status.exit_status().unwrap_or_else(by_signal)
 }
 
-fn not_run(program: &Path, error: &io::Error) -> ExitCode {
+fn spawn_failed(program: &Path, error: &io::Error) -> ExitCode {
     eprintln!("taskstore: cannot run {}: {error}", program.display());
     match error.kind() {
         ErrorKind::NotFound => NOT_FOUND.into(),
-        _ => NOT_RUN.into(),
+        _ => NOT_EXECUTABLE.into(),
     }
 }

@@ -1,4 +1,4 @@
-//! The signals that a wrapper passes on to its command.
+//! The signals that are forwarded to the command.
 
 use std::future::poll_fn;
 use std::io;
@@ -7,7 +7,7 @@ use std::task::Poll;
 use rustix::process::Signal;
 use tokio::signal::unix::{self, SignalKind, signal};
 
-const PASSED_ON: [Signal; 6] = [
+const FORWARDED: [Signal; 6] = [
     Signal::HUP,
     Signal::INT,
     Signal::QUIT,
@@ -19,29 +19,28 @@ const PASSED_ON: [Signal; 6] = [
 pub struct Signals(Vec<(Signal, unix::Signal)>);
 
 impl Signals {
-    /// Catches signals from now on. Those that are ignored stay so, for the command as well: `nohup` relies
-    /// on it.
+    /// Installs the handlers. Ignored signals stay ignored, also in the command, because `nohup` relies on that.
     pub fn listen() -> io::Result<Signals> {
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         let ignored = ignored(&status);
-        let caught = PASSED_ON.into_iter().filter(|of| !has(ignored, *of));
-        let listen = |of: Signal| Ok((of, signal(SignalKind::from_raw(of.as_raw()))?));
+        let caught = FORWARDED.into_iter().filter(|kind| !has(ignored, *kind));
+        let listen = |kind: Signal| Ok((kind, signal(SignalKind::from_raw(kind.as_raw()))?));
         caught.map(listen).collect::<io::Result<_>>().map(Signals)
     }
 
     pub async fn next(&mut self) -> Signal {
         poll_fn(|context| {
-            let come = self.0.iter_mut().find_map(|(signal, stream)| {
-                let has_come = stream.poll_recv(context).is_ready();
-                has_come.then_some(*signal)
+            let received = self.0.iter_mut().find_map(|(signal, stream)| {
+                let is_ready = stream.poll_recv(context).is_ready();
+                is_ready.then_some(*signal)
             });
-            come.map_or(Poll::Pending, Poll::Ready)
+            received.map_or(Poll::Pending, Poll::Ready)
         })
         .await
     }
 }
 
-/// Reads the mask of ignored signals from what the kernel says about a process; 0 where it says nothing.
+/// Parses the mask of ignored signals from `/proc/ID/status`. Returns 0 if it is missing.
 fn ignored(status: &str) -> u64 {
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())

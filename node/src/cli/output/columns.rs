@@ -1,48 +1,59 @@
-//! The option `--columns`, which makes any field of a message a column of its table.
+//! The `--columns` flag, which selects any fields of a message as table columns.
 
 use std::marker::PhantomData;
 
 use clap::Args;
-use clap::builder::PossibleValuesParser;
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use prost::{Message, Name};
 
-use crate::cli::fields::plain_name;
 use super::table::{Line, cell, fields, print_table};
+use crate::cli::fields::names::{alias, name};
 use server::protocol::{self, Kind};
 
 #[derive(Debug, Clone, Args)]
 pub struct Columns<M: Name> {
-    /// Columns of the table, separated by commas.
+    /// Comma-separated columns to show.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
-    #[arg(value_parser = PossibleValuesParser::new(names(protocol::message(M::NAME))))]
+    #[arg(value_parser = parser(protocol::message(M::NAME)))]
     columns: Vec<String>,
     #[arg(skip)]
     of: PhantomData<M>,
 }
 
 impl<M: Message + Name> Columns<M> {
-    /// Prints a table with the chosen columns, or else with the `usual` ones.
-    pub fn print(&self, rows: &[M], usual: &[&str]) {
+    pub fn print(&self, rows: &[M], default: &[&str]) {
         let rows = rows.iter().map(fields);
         let chosen: Vec<&str> = self.columns.iter().map(String::as_str).collect();
         match chosen.is_empty() {
-            true => print_table(rows, usual),
+            true => print_table(rows, default),
             false => print_table(rows.map(|row| filled(&row, &chosen)), &chosen),
         }
     }
 }
 
-/// Returns the names of all that `fields` can return for a message.
-fn names(of: &protocol::Message) -> Vec<String> {
+/// Accepts the name or the alias of a column, and returns the name.
+fn parser(of: &'static protocol::Message) -> impl TypedValueParser<Value = String> {
+    let value = |field| PossibleValue::new(name(field)).alias(alias(field));
+    let values = PossibleValuesParser::new(api_names(of).into_iter().map(value));
+    values.map(move |given| {
+        let mut fields = api_names(of).into_iter();
+        fields
+            .find(|field| alias(field) == given)
+            .map_or(given, name)
+    })
+}
+
+/// Returns the API names of everything that `fields` can return for a message.
+fn api_names(of: &protocol::Message) -> Vec<&'static str> {
     let names = of.fields.iter().flat_map(|field| match field.kind {
-        Kind::Message(inner) if !field.is_list => names(protocol::at(inner)),
+        Kind::Message(inner) if !field.is_list => api_names(protocol::at(inner)),
         Kind::Message(_) | Kind::Bytes { .. } => Vec::new(),
-        _ => vec![plain_name(field.name)],
+        _ => vec![field.name],
     });
     names.collect()
 }
 
-/// Gives each chosen column one line of text, so that the table keeps an empty column and scripts can count columns.
+/// Gives each chosen column a non-empty, single-line cell, so that scripts can count columns.
 fn filled(row: &[Line], chosen: &[&str]) -> Vec<Line> {
     let line = |name: &&str| match cell(row, name) {
         "" => (name.to_string(), "-".to_owned()),
@@ -58,11 +69,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_fields_of_a_message_within_are_columns_and_those_of_a_list_are_not() {
-        let names = names(protocol::message(v1::ListedQueue::NAME));
-        let has = |name: &str| names.iter().any(|known| known == name);
-        assert!(has("paused") && has("oldest_available"), "{names:?}");
-        assert!(!has("stats") && !has("ago"), "{names:?}");
+    fn nested_fields_are_columns_unless_they_are_in_a_list() {
+        let names = api_names(protocol::message(v1::ListedQueue::NAME));
+        let has = |name: &str| names.contains(&name);
+        assert!(has("paused") && has("oldest_available_ms"), "{names:?}");
+        assert!(!has("stats") && !has("ago_ms"), "{names:?}");
     }
 
     #[test]

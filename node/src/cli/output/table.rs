@@ -1,23 +1,22 @@
-//! Shows messages of the protocol to people: all fields in lines, or some in a table. A new field needs no code here.
+//! Prints API messages as name-value lines or as tables.
 
 use jiff::SignedDuration;
 use prost::{Message, Name};
 use serde_json::Value;
 
-use super::{safe, time};
-use crate::cli::fields::{Values, plain_name, values};
+use super::{sanitize, time};
+use crate::cli::fields::{Values, names, values};
 use server::protocol::{self, Kind};
 
-/// Milliseconds above this are a time of the clock, and others are a length of time, up to 17 years.
-const LENGTH_MS_MAX: u64 = 1 << 39;
-/// Least width of the names in front of lines.
+/// About 17 years. A larger millisecond value is a timestamp, not a duration.
+const DURATION_MS_MAX: u64 = 1 << 39;
+/// Minimum width of the name column.
 const NAME_WIDTH: usize = 13;
 
-/// The name of a field without its unit, and its value.
+/// The CLI name of a field and its formatted value.
 pub type Line = (String, String);
 
-/// Returns the fields of a message and of those within, in the order of the protocol. Bytes and lists of messages are
-/// left out.
+/// Flattens a message in protocol order. Omits bytes and lists of messages.
 pub fn fields<M: Message + Name>(message: &M) -> Vec<Line> {
     let mut lines = Vec::new();
     add(protocol::message(M::NAME), &values(message), &mut lines);
@@ -39,48 +38,46 @@ fn add(of: &'static protocol::Message, values: &Values, lines: &mut Vec<Line>) {
     }
 }
 
-/// Returns a member of an object of JSON.
+/// Formats one JSON field.
 pub fn line(name: &str, value: &Value) -> Line {
-    let plain = plain_name(name);
     let text = match value {
         Value::Array(items) => {
             let items = items.iter().map(|item| line(name, item).1);
             items.collect::<Vec<_>>().join(" ")
         }
         Value::String(text) => text.clone(),
-        Value::Number(ms) if plain != name => match ms.as_u64().unwrap_or(0) {
+        Value::Number(ms) if names::is_milliseconds(name) => match ms.as_u64().unwrap_or(0) {
             0 => "0".to_owned(),
-            ms if ms > LENGTH_MS_MAX => time(ms),
+            ms if ms > DURATION_MS_MAX => time(ms),
             ms => format!("{:#}", SignedDuration::from_millis(ms as i64)),
         },
         Value::Null => String::new(),
         _ => value.to_string(),
     };
-    (plain, text)
+    (names::name(name), text)
 }
 
-/// Whether a field has another value than the default.
+/// Whether a field differs from its default.
 pub fn is_set((_, text): &Line) -> bool {
     !["", "0", "false"].contains(&text.as_str())
 }
 
-/// Prints fields, each behind its name.
 pub fn print_lines(lines: &[Line]) {
     let names = lines.iter().map(|(name, _)| name.len());
     let width = names.max().unwrap_or(0).max(NAME_WIDTH);
     let next = format!("\n{:width$} ", "");
     for (name, text) in lines {
-        println!("{name:<width$} {}", safe(text).replace('\n', &next));
+        println!("{name:<width$} {}", sanitize(text).replace('\n', &next));
     }
 }
 
-/// Prints these fields as a table with a head. A column is left out where all of it is empty.
+/// Prints a table with a header. Omits empty columns.
 pub fn print_table(rows: impl IntoIterator<Item = Vec<Line>>, columns: &[&str]) {
     let lines = table(rows, columns);
     lines.iter().for_each(|line| println!("{line}"));
 }
 
-/// Returns the text of a field, which is empty in a row without that field.
+/// Returns an empty string if the row lacks the column.
 pub fn cell<'a>(row: &'a [Line], column: &str) -> &'a str {
     let found = row.iter().find(|(name, _)| name == column);
     found.map_or("", |(_, text)| text)
@@ -95,7 +92,10 @@ fn table(rows: impl IntoIterator<Item = Vec<Line>>, columns: &[&str]) -> Vec<Str
             continue;
         }
         let cells = cells.map(|text| if text.is_empty() { "-" } else { text });
-        let cells: Vec<String> = std::iter::once(*column).chain(cells).map(safe).collect();
+        let cells: Vec<String> = std::iter::once(*column)
+            .chain(cells)
+            .map(sanitize)
+            .collect();
         let widths = cells.iter().map(|cell| cell.chars().count());
         let width = widths.max().unwrap_or(0);
         for (line, cell) in lines.iter_mut().zip(&cells) {
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_and_names_are_written_for_people() {
+    fn times_and_enums_are_human_readable() {
         let task = v1::Task {
             state: v1::TaskState::Running.into(),
             labels: vec!["a=1".into(), "b".into()],
@@ -125,8 +125,8 @@ mod tests {
         let expected = [
             ("state", "running"),
             ("labels", "a=1 b"),
-            ("run_max", "1m 30s"),
-            ("start_by", "2026-07-01T00:30:00Z"),
+            ("timeout", "1m 30s"),
+            ("expires", "2026-07-01T00:30:00Z"),
         ];
         assert_eq!(
             shown,
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_has_fields_of_messages_within_and_no_empty_columns() {
+    fn a_table_includes_nested_fields_and_omits_empty_columns() {
         let queue = |name: &str, available, paused| v1::ListedQueue {
             queue: name.into(),
             stats: Some(v1::QueueStatsResponse {

@@ -3,32 +3,32 @@
 use clap::{ArgGroup, Args, Subcommand};
 use taskstore_api::v1;
 
+use crate::cli::fields::flags::{Fields, Flags, Request, ids};
 use crate::cli::output::columns::Columns;
-use crate::cli::fields::flags::{Fields, Options, Request, names};
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum Action {
-    /// Lists queues: what waits in them for a worker, what runs, and which are paused.
+    /// List queues with their backlog, running tasks and pause state.
     List {
-        /// Lists only queues whose names begin with this.
+        /// Only queues with this name prefix.
         #[arg(default_value = "", hide_default_value = true)]
         prefix: String,
         #[command(flatten)]
         columns: Columns<v1::ListedQueue>,
     },
-    /// Shows the rules of a queue and counts its tasks.
+    /// Show a queue's settings and task counts.
     Show(Request<v1::GetQueueRequest>),
-    /// Changes the rules that are named, and leaves all others alone.
+    /// Change queue settings: rate, concurrency and length limits, retries, retention and ordering.
     Set(Set),
-    /// Gives no more tasks to workers. Running tasks go on, and new ones are accepted.
+    /// Pause queues. Running tasks continue, and new tasks are accepted.
     Pause(Targets),
-    /// Ends the pause of queues.
+    /// Resume paused queues.
     Resume(Targets),
-    /// Deletes queues with their rules and their finished tasks.
+    /// Delete queues with their settings and finished tasks.
     Delete {
         #[command(flatten)]
         on: Targets,
-        /// Also deletes tasks that are not finished. Otherwise a queue that has any stays as it is.
+        /// Also delete unfinished tasks. Without it, a queue that has any is not deleted.
         #[arg(long)]
         with_tasks: bool,
     },
@@ -36,23 +36,25 @@ pub enum Action {
 
 #[derive(Debug, Clone, Args)]
 #[command(override_usage = "taskstore queue set [OPTIONS] <QUEUE>")]
-#[command(after_help = "The value `default` takes a rule back.")]
-#[command(group = ArgGroup::new("any").args(names::<v1::QueueRules>()).required(true).multiple(true))]
+#[command(
+    after_help = "Settings that you omit stay unchanged. The value `default` resets a setting."
+)]
+#[command(group = ArgGroup::new("any").args(ids::<v1::QueueRules>()).required(true).multiple(true))]
 pub struct Set {
-    /// Name of the queue, which needs no tasks yet.
+    /// Queue name. The queue does not have to exist.
     pub queue: String,
     #[command(flatten)]
-    pub rules: Fields<v1::QueueRules>,
+    pub settings: Fields<v1::QueueRules>,
 }
 
 #[derive(Debug, Clone, Args)]
 pub struct Targets {
-    /// Names of the queues.
+    /// Queue names.
     #[arg(required = true, value_name = "QUEUE")]
     pub queues: Vec<String>,
 }
 
-impl Options for v1::QueueRules {
+impl Flags for v1::QueueRules {
     type Of = Self;
-    const AS_IN_FILES: bool = true;
+    const IS_SETTINGS: bool = true;
 }

@@ -1,11 +1,11 @@
-//! The settings that a user wants a queue to have, and the changes that lead there.
+//! Updates some settings of a queue and keeps the others.
 
 use anyhow::anyhow;
 use prost::Name;
 use taskstore_api::v1;
 
-use crate::cli::fields::{Setting, Values, changes, message, settings, values};
 use crate::cli::connection::Session;
+use crate::cli::fields::{Setting, Values, changes, message, settings, values};
 use server::convert::Arrival;
 use server::operations::Call;
 use server::protocol;
@@ -14,27 +14,25 @@ use state::FEATURE_LEVEL;
 
 const PAUSED: &str = "paused";
 
-/// Returns the settings of a queue: its rules and its pause.
+/// Returns the fields of `QueueRules`, plus `paused`.
 pub fn queue_settings() -> impl Iterator<Item = Setting> {
     let rules = settings(protocol::message(v1::QueueRules::NAME));
     let queue = settings(protocol::message(v1::Queue::NAME));
     rules.chain(queue.filter(|setting| setting.field.name == PAUSED))
 }
 
-/// Returns the settings of a queue with their values.
-pub fn set_values(queue: &v1::Queue) -> Values {
+pub fn current_values(queue: &v1::Queue) -> Values {
     let mut set = values(&queue.rules.unwrap_or_default());
     set.insert(PAUSED.to_owned(), queue.paused.into());
     set
 }
 
-/// Settings with the values that they should have. All others stay as they are.
+/// The settings to change, with their new values.
 #[derive(Debug, Default)]
-pub struct Wanted(pub Values);
+pub struct QueueSettings(pub Values);
 
-impl Wanted {
-    /// Changes the queue in the store, or with `dry_run` only checks whether the store would take the changes. Returns
-    /// the queue as it then is, and a description of each change.
+impl QueueSettings {
+    /// Updates the queue, or only validates the update in a dry run. Returns the resulting queue and the changes.
     pub async fn apply(
         &self,
         store: &Session,
@@ -46,15 +44,15 @@ impl Wanted {
             queue: queue.to_owned(),
         };
         let before = store.client.get_queue(get).await?;
-        let was = set_values(&before);
-        let mut will_be = was.clone();
-        will_be.extend(self.0.clone());
-        let changes = changes(queue_settings(), &was, &will_be);
-        let paused = will_be.remove(PAUSED) == Some(true.into());
+        let current = current_values(&before);
+        let mut desired = current.clone();
+        desired.extend(self.0.clone());
+        let changes = changes(queue_settings(), &current, &desired);
+        let paused = desired.remove(PAUSED) == Some(true.into());
         let set = v1::SetQueueRequest {
             namespace: store.namespace.clone(),
             queue: queue.to_owned(),
-            rules: Some(message(&will_be)?),
+            rules: Some(message(&desired)?),
         };
         let mut after = v1::Queue {
             rules: set.rules,
@@ -62,10 +60,10 @@ impl Wanted {
             ..before.clone()
         };
         if dry_run {
-            check(set)?;
+            validate(set)?;
             return Ok((after, changes));
         }
-        // The queue is paused while its rules change, so that no task starts by half of what is wanted.
+        // Pause first and resume last, so that no task starts under a half-applied update.
         if paused && !before.paused {
             store.set_paused(queue, true).await?;
         }
@@ -79,8 +77,8 @@ impl Wanted {
     }
 }
 
-/// Checks a request as a member would.
-pub fn check(request: impl Call) -> anyhow::Result<()> {
+/// Validates a request as a member would.
+pub fn validate(request: impl Call) -> anyhow::Result<()> {
     let arrival = Arrival {
         now_ms: now_ms(),
         level: FEATURE_LEVEL,

@@ -1,4 +1,4 @@
-//! The arguments of `taskstore record`, and the values that they describe.
+//! The arguments of `taskstore record`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,40 +10,40 @@ use crate::cli::connection::Session;
 use crate::cli::fields::duration;
 use crate::cli::lock;
 
-const PUT: &str = "taskstore record put [OPTIONS] <KEY> <VALUE>
+const PUT_USAGE: &str = "taskstore record put [OPTIONS] <KEY> <VALUE>
        taskstore record put [OPTIONS] <KEY> --file <FILE>";
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum Action {
-    /// Prints the value of a record as it was put. With --json also its revision, end and lease.
+    /// Print a record's raw value. With --json, also its revision, expiry and lease.
     Get {
-        /// Key of the record.
+        /// Record key.
         key: String,
     },
-    /// Puts a value under a key.
+    /// Create or update a record.
     Put(Put),
-    /// Lists records in the order of their keys.
+    /// List records in key order.
     List {
-        /// Lists only records whose keys begin with this.
+        /// Only records with this key prefix.
         #[arg(default_value = "", hide_default_value = true)]
         prefix: String,
-        /// Begins with the last key.
+        /// List in descending key order.
         #[arg(long)]
         descending: bool,
     },
-    /// Deletes a record, if there is one.
+    /// Delete a record if it exists.
     Delete {
-        /// Key of the record.
+        /// Record key.
         key: String,
         #[command(flatten)]
-        only: OnlyIf,
+        only: Conditions,
     },
-    /// Shows the records that there are, and then each change until you stop it.
+    /// List the current records, then stream changes until interrupted.
     Watch {
-        /// Shows only records whose keys begin with this.
+        /// Only records with this key prefix.
         #[arg(default_value = "", hide_default_value = true)]
         prefix: String,
-        /// Shows only what has changed since this revision.
+        /// Skip the list, and stream the changes after this revision.
         #[arg(long, value_name = "REVISION")]
         after_revision: Option<u64>,
     },
@@ -51,39 +51,38 @@ pub enum Action {
 
 #[derive(Debug, Clone, Args)]
 #[command(group = ArgGroup::new("content").args(["value", "file"]).required(true))]
-#[command(override_usage = PUT)]
+#[command(override_usage = PUT_USAGE)]
 pub struct Put {
-    /// Key of the record.
+    /// Record key.
     pub key: String,
-    /// The value.
+    /// Value, as text.
     #[arg(allow_hyphen_values = true)]
     pub value: Option<String>,
-    /// File with the value, or `-` for the standard input.
+    /// File with the value, or `-` for stdin.
     #[arg(long, value_name = "FILE")]
     pub file: Option<PathBuf>,
-    /// Time after which the record is deleted, such as 90s, 15m or 7d. Each put starts it anew.
+    /// Time to live, such as 90s, 15m or 7d. Each put restarts it.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub ttl: Option<Duration>,
-    /// Puts only if there is no record under this key.
+    /// Only if the key does not exist.
     #[arg(long, conflicts_with = "if_revision")]
     pub if_absent: bool,
     #[command(flatten)]
-    pub only: OnlyIf,
+    pub only: Conditions,
 }
 
 #[derive(Debug, Clone, Args)]
-pub struct OnlyIf {
-    /// Changes the record only if it still has this revision.
+pub struct Conditions {
+    /// Only if the record has this revision (compare-and-swap).
     #[arg(long, value_name = "REVISION")]
     pub if_revision: Option<u64>,
-    /// Changes the record only while the lock is held under which `taskstore lock` runs this command. The record of a
-    /// lock cannot be changed otherwise.
+    /// Only while the enclosing `taskstore lock` holds its lock (fencing). Required to change the lock's own record.
     #[arg(long)]
     pub if_locked: bool,
 }
 
-impl OnlyIf {
-    /// Begins a write of the record `key` under these conditions.
+impl Conditions {
+    /// Starts a transaction on `key` with these conditions.
     pub fn write(&self, store: &Session, key: &str) -> anyhow::Result<Write> {
         let mut write = Records::new(store.client.clone(), &store.namespace).write();
         if let Some(revision) = self.if_revision {

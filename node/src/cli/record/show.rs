@@ -1,22 +1,21 @@
-//! Shows records to people.
+//! Text output for records.
 
 use taskstore_api::v1;
 
-use crate::cli::output::{safe, time};
+use crate::cli::output::{sanitize, time};
 
-/// The longest value that lists show.
-const SHORT_BYTES: usize = 200;
+const INLINE_BYTES_MAX: usize = 200;
 
 pub fn print_written(key: &str, done: &str, written: &v1::WriteResponse) {
     match written.found.first() {
         _ if written.done => println!("{key} {done}, revision {}", written.revision),
         Some(record) => eprintln!("not {done}: {}", line(record)),
-        None => eprintln!("not {done}: there is no record {key}"),
+        None => eprintln!("not {done}: record {key} not found"),
     }
 }
 
-pub fn print_changes(answer: &v1::ChangesResponse) {
-    for change in &answer.changes {
+pub fn print_changes(response: &v1::ChangesResponse) {
+    for change in &response.changes {
         let record = change.record.clone().unwrap_or_default();
         match change.removed {
             true => println!("{}  deleted, revision {}", record.key, record.revision),
@@ -25,11 +24,13 @@ pub fn print_changes(answer: &v1::ChangesResponse) {
     }
 }
 
-/// Describes a record in one line. Of a long value, or one that is no text of one line, it has the size.
+/// Formats a record on one line. Shows only the size of a long, binary or multi-line value.
 pub fn line(record: &v1::Record) -> String {
     let value = match std::str::from_utf8(&record.value) {
         Ok("") => "(empty)".to_owned(),
-        Ok(text) if text.len() <= SHORT_BYTES && !text.contains(char::is_control) => safe(text),
+        Ok(text) if text.len() <= INLINE_BYTES_MAX && !text.contains(char::is_control) => {
+            sanitize(text)
+        }
         _ => format!("({} bytes)", record.value.len()),
     };
     let mut line = format!("{}  {value}  revision {}", record.key, record.revision);

@@ -1,4 +1,4 @@
-//! The arguments of `taskstore schedule`, and the values that they describe.
+//! The arguments of `taskstore schedule`.
 
 use std::time::Duration;
 
@@ -6,44 +6,44 @@ use clap::{ArgGroup, Args, Subcommand};
 use taskstore_api::v1;
 
 use crate::cli::fields::duration::{self, ms};
-use crate::cli::fields::flags::{Fields, Options, Request};
+use crate::cli::fields::flags::{Fields, Flags, Request};
 use crate::cli::task::Payload;
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum Action {
-    /// Creates a schedule, or changes all of it. Each tick creates a task.
+    /// Create or replace a schedule. Each tick creates a task.
     Set(Box<Set>),
-    /// Shows a schedule with its next tick, and what its tasks are.
+    /// Show a schedule, its next tick and its task template.
     Get(Request<v1::GetScheduleRequest>),
-    /// Shows all schedules of the namespace.
+    /// List the schedules of the namespace.
     List,
-    /// Creates a task of a schedule now. The schedule goes on as before, and may be paused.
+    /// Trigger a schedule now, even if it is paused. Its next tick is unchanged.
     Run {
-        /// Name of the schedule.
+        /// Schedule name.
         name: String,
     },
-    /// Deletes a schedule, if there is one. Tasks that it has created stay.
+    /// Delete a schedule if it exists. The tasks that it created remain.
     Delete(Request<v1::DeleteScheduleRequest>),
 }
 
 #[derive(Debug, Clone, Args)]
 #[command(group = ArgGroup::new("ticks").args(["cron", "every"]).required(true))]
 pub struct Set {
-    /// Name of the schedule.
+    /// Schedule name.
     pub name: String,
-    /// Name of the queue that gets the tasks. The queue needs no setup.
+    /// Queue for the tasks. A queue is created on first use.
     #[arg(long)]
     pub queue: String,
-    /// Minute, hour, day of the month, month and day of the week, such as '30 2 * * *'.
-    #[arg(long, value_name = "FIELDS")]
+    /// Five-field cron expression, such as '30 2 * * *'.
+    #[arg(long, value_name = "EXPRESSION")]
     pub cron: Option<String>,
-    /// Time zone of --cron, such as Europe/Berlin. Without it UTC.
+    /// Time zone of --cron, such as Europe/Berlin. The default is UTC.
     #[arg(long, value_name = "ZONE", requires = "cron", default_value = "")]
     pub time_zone: String,
-    /// Time between two tasks, such as 90s, 15m or 7d. The first comes after that time.
+    /// Interval, such as 90s, 15m or 7d. The first tick is one interval from now.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub every: Option<Duration>,
-    /// Keeps the schedule, but creates no tasks.
+    /// Pause the schedule, so that it creates no tasks.
     #[arg(long)]
     pub paused: bool,
     #[command(flatten)]
@@ -52,13 +52,13 @@ pub struct Set {
     pub task: Fields<Template>,
 }
 
-/// The task of each tick, which cannot have these fields.
+/// The task that each tick creates.
 #[derive(Debug, Clone)]
 pub struct Template;
 
-impl Options for Template {
+impl Flags for Template {
     type Of = v1::NewTask;
-    const WITHOUT: &[&str] = &["id", "payload", "not_before_ms", "parent", "start_by_ms"];
+    const OMITTED: &[&str] = &["id", "payload", "not_before_ms", "parent", "start_by_ms"];
 }
 
 impl Set {

@@ -1,4 +1,4 @@
-//! Describes schedules to people.
+//! Text output for schedules.
 
 use std::time::Duration;
 
@@ -23,11 +23,11 @@ pub fn line(schedule: &v1::Schedule) -> String {
     format!("{name}  {}  to {queue}, {next}", ticks.trim_end())
 }
 
-/// Returns a moment as clocks in a time zone show it, with their distance from UTC.
+/// Formats a time in this time zone, with its UTC offset.
 fn local(ms: u64, zone: &str) -> String {
-    let moment = Timestamp::from_millisecond(ms as i64).unwrap_or_default();
+    let time = Timestamp::from_millisecond(ms as i64).unwrap_or_default();
     let zone = time_zone(zone).unwrap_or(TimeZone::UTC);
-    format!("{:.0}", moment.display_with_offset(zone.to_offset(moment)))
+    format!("{:.0}", time.display_with_offset(zone.to_offset(time)))
 }
 
 #[cfg(test)]

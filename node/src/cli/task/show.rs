@@ -1,17 +1,17 @@
-//! Shows tasks to people.
+//! Text output for tasks.
 
 use std::borrow::Cow;
 
 use taskstore_api::v1;
 
-use super::waits;
-use crate::cli::output::hexdump::print_bytes;
+use super::wait_reason::wait_reason;
 use crate::cli::output::columns::Columns;
-use crate::cli::output::time;
+use crate::cli::output::hexdump::print_bytes;
 use crate::cli::output::table::{fields, is_set, print_lines};
+use crate::cli::output::time;
 
-/// Fields of a task that the first lines already tell, or an error.
-const TOLD: [&str; 12] = [
+/// Fields that `print_task` formats itself.
+const SUMMARIZED: [&str; 12] = [
     "namespace",
     "queue",
     "id",
@@ -19,8 +19,8 @@ const TOLD: [&str; 12] = [
     "waits_for",
     "waits_until",
     "attempts",
-    "attempts_max",
-    "abandonments",
+    "max_attempts",
+    "lease_expirations",
     "children",
     "children_failed",
     "error",
@@ -35,7 +35,7 @@ pub fn state_name(state: i32) -> String {
 
 pub fn print_created(created: &v1::CreateResponse) {
     match created.existed {
-        true => println!("{} was there already", created.id),
+        true => println!("{} already exists", created.id),
         false => println!("{} created", created.id),
     }
 }
@@ -60,24 +60,23 @@ pub fn print_settled(settled: &v1::SettleResponse) {
     println!("{}", state_name(settled.state));
 }
 
-/// Prints all that is set, and in the full view also the payload and the result.
+/// Prints the fields that are set. The full view adds the payload and the result.
 pub fn print_task(task: &v1::Task, is_full: bool) {
-    let waits = waits::because(task).map(|cause| format!("because {cause}"));
     let (left, failed) = (task.children, task.children_failed);
-    let children = (left + failed > 0).then(|| format!("{left} not finished, {failed} failed"));
-    let (made, most, abandoned) = (task.attempts, task.attempts_max, task.abandonments);
-    let attempts = format!("{made} of {most}, abandoned {abandoned}");
+    let children = (left + failed > 0).then(|| format!("{left} unfinished, {failed} failed"));
+    let (used, max, expired) = (task.attempts, task.attempts_max, task.abandonments);
+    let attempts = format!("{used} of {max}, {expired} lease expirations");
     let first = [
         ("id", task.id.clone()),
         ("queue", format!("{}/{}", task.namespace, task.queue)),
         ("state", state_name(task.state)),
-        ("waits", waits.unwrap_or_default()),
+        ("waiting", wait_reason(task).unwrap_or_default()),
         ("children", children.unwrap_or_default()),
         ("attempts", attempts),
     ];
     let mut lines = first.map(|(name, text)| (name.to_owned(), text)).to_vec();
     let others = fields(task).into_iter();
-    lines.extend(others.filter(|(name, _)| !TOLD.contains(&name.as_str())));
+    lines.extend(others.filter(|(name, _)| !SUMMARIZED.contains(&name.as_str())));
     lines.extend(errors(task).map(|error| ("error".to_owned(), error)));
     lines.retain(is_set);
     print_lines(&lines);
@@ -85,7 +84,7 @@ pub fn print_task(task: &v1::Task, is_full: bool) {
         return;
     }
     if task.payload.is_empty() && task.payload_bytes > 0 {
-        eprintln!("the payload of {} is no longer kept", task.id);
+        eprintln!("the payload of {} is no longer retained", task.id);
     }
     for (name, bytes) in [("payload", &task.payload), ("result", &task.result)] {
         if !bytes.is_empty() {
@@ -95,7 +94,7 @@ pub fn print_task(task: &v1::Task, is_full: bool) {
     }
 }
 
-/// Prints a page of the queue `of`: a table, or in the full view each task as a whole.
+/// Prints a page of the queue `of` as a table, or task by task in the full view.
 pub fn print_all(page: &v1::ListResponse, columns: &Columns<v1::Task>, is_full: bool, of: &str) {
     match &page.tasks[..] {
         [] => eprintln!("no tasks in {of}"),
@@ -108,11 +107,11 @@ pub fn print_all(page: &v1::ListResponse, columns: &Columns<v1::Task>, is_full: 
         tasks => columns.print(tasks, &COLUMNS),
     }
     if !page.next_page_token.is_empty() {
-        eprintln!("more with --page-token {}", page.next_page_token);
+        eprintln!("next page: --page-token {}", page.next_page_token);
     }
 }
 
-/// Returns the errors of a task with their times. Some stores know the last one alone, without its time.
+/// Returns the error history. If the store has dropped it, returns only the last error, without a time.
 fn errors(task: &v1::Task) -> impl Iterator<Item = String> {
     let last = task.errors.is_empty().then(|| task.error.clone());
     let errors = task.errors.iter();
@@ -120,7 +119,7 @@ fn errors(task: &v1::Task) -> impl Iterator<Item = String> {
     last.into_iter().chain(errors)
 }
 
-/// Returns an id as a shell takes it, so that the line can be pasted into the next command.
+/// Quotes an id for the shell, so that the line can be pasted into the next command.
 fn quoted(id: &str) -> Cow<'_, str> {
     let is_plain =
         |b: u8| !b.is_ascii() || b.is_ascii_alphanumeric() || b"._~-:@/+,=%".contains(&b);
@@ -135,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shell_reads_an_id_as_it_is() {
+    fn ids_are_quoted_for_the_shell() {
         for id in ["order-7", "user:42@example.com/7", "größe"] {
             assert_eq!(quoted(id), id);
         }

@@ -1,0 +1,21 @@
+//! `taskstore completions`: generates shell completion scripts.
+
+use clap::{Command, CommandFactory};
+use clap_complete::{Shell, generate};
+
+use super::Cli;
+
+pub fn script(shell: Shell) -> Vec<u8> {
+    let mut command = without_hidden_flags(&Cli::command());
+    let mut script = Vec::new();
+    generate(shell, &mut command, "taskstore", &mut script);
+    script
+}
+
+/// clap_complete would offer hidden flags, and a `Command` cannot remove an argument.
+fn without_hidden_flags(command: &Command) -> Command {
+    Command::new(command.get_name().to_owned())
+        .about(command.get_about().cloned().unwrap_or_default())
+        .args(command.get_arguments().filter(|arg| !arg.is_hide_set()))
+        .subcommands(command.get_subcommands().map(without_hidden_flags))
+}

@@ -1,0 +1,38 @@
+//! The CLI's names for API fields, as used in flags, `apply` files and output.
+
+/// Fields that the CLI names differently from the API, whose names cannot change.
+const RENAMED: [(&str, &str); 17] = [
+    ("abandoned_total", "lease_expirations_total"),
+    ("abandonments", "lease_expirations"),
+    ("attempts_max", "max_attempts"),
+    ("bytes_max", "max_bytes"),
+    ("crashes_max", "max_lease_expirations"),
+    ("group_running_max", "max_group_concurrency"),
+    ("has_rules", "has_settings"),
+    ("keep_ms", "retention"),
+    ("keep_tasks", "retention_count"),
+    ("retry_ms_first", "backoff_initial"),
+    ("retry_ms_max", "backoff_max"),
+    ("run_ms_max", "timeout"),
+    ("running_max", "max_concurrency"),
+    ("start_by_ms", "expires"),
+    ("starts_max", "rate_limit"),
+    ("starts_per_ms", "rate_period"),
+    ("tasks_max", "max_tasks"),
+];
+
+/// Returns the documented name of a field.
+pub fn name(field: &str) -> String {
+    let renamed = RENAMED.iter().find(|(api, _)| *api == field);
+    renamed.map_or_else(|| alias(field), |(_, name)| (*name).to_owned())
+}
+
+/// Returns the API name without its unit, which is accepted as a hidden alias.
+pub fn alias(field: &str) -> String {
+    let words = field.split('_').filter(|word| *word != "ms");
+    words.collect::<Vec<_>>().join("_")
+}
+
+pub fn is_milliseconds(field: &str) -> bool {
+    field.split('_').any(|word| word == "ms")
+}

@@ -1,0 +1,65 @@
+//! Parses and formats byte sizes such as `4096`, `200MiB` and `5GB`.
+
+use super::InvalidValue;
+
+/// Largest first.
+const UNITS: [(u64, &str); 8] = [
+    (1 << 40, "TiB"),
+    (1_000_000_000_000, "TB"),
+    (1 << 30, "GiB"),
+    (1_000_000_000, "GB"),
+    (1 << 20, "MiB"),
+    (1_000_000, "MB"),
+    (1 << 10, "KiB"),
+    (1_000, "kB"),
+];
+
+/// Units ignore case. The final `B` is optional, as in the Kubernetes quantity `200Mi`.
+pub fn parse(text: &str) -> Result<u64, InvalidValue> {
+    let number = text.trim_end_matches(char::is_alphabetic);
+    let prefix = |unit: &str| unit.strip_suffix(['B', 'b']).unwrap_or(unit).to_lowercase();
+    let given = prefix(&text[number.len()..]);
+    let mut units = UNITS.into_iter().chain([(1, "")]);
+    let unit = units.find(|(_, unit)| prefix(unit) == given);
+    let number: Option<u64> = number.trim_end().parse().ok();
+    let bytes = unit.and_then(|(size, _)| number?.checked_mul(size));
+    bytes.ok_or(InvalidValue::Size)
+}
+
+/// Uses the largest unit that needs no fraction, so that `parse` returns the same value.
+pub fn format(bytes: u64) -> String {
+    let mut units = UNITS.into_iter();
+    let unit = units.find(|(size, _)| bytes > 0 && bytes.is_multiple_of(*size));
+    let (size, unit) = unit.unwrap_or((1, ""));
+    format!("{}{unit}", bytes / size)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn binary_and_decimal_units_are_parsed() {
+        for (text, bytes) in [
+            ("4096", 4_096),
+            ("12B", 12),
+            ("200MiB", 200 << 20),
+            ("200Mi", 200 << 20),
+            ("200 mib", 200 << 20),
+            ("5GB", 5_000_000_000),
+            ("3k", 3_000),
+        ] {
+            assert_eq!(parse(text), Ok(bytes), "{text}");
+        }
+        for text in ["", "MiB", "-1", "1.5GiB", "5s", "1BB", "16777216TiB"] {
+            assert_eq!(parse(text), Err(InvalidValue::Size), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_formatted_size_parses_to_the_same_value() {
+        for text in ["0", "1025", "3kB", "200MiB", "1536MiB", "5GB"] {
+            assert_eq!(format(parse(text).unwrap()), text);
+        }
+    }
+}
