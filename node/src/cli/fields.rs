@@ -1,167 +1,254 @@
-//! The fields of a message as options of the command line, named and described as in the protocol. A new field needs no
-//! code here.
+//! API fields in the CLI's notation: `keep_ms: 172800000` in the HTTP API is `retention: 2d` here. Flags, file keys and
+//! output are derived from the protocol description, so a new field needs no code in the CLI.
 
-use std::marker::PhantomData;
+pub mod duration;
+pub mod flags;
+pub mod names;
+mod size;
 
+use anyhow::anyhow;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use clap::builder::{PossibleValuesParser, TypedValueParser};
-use clap::error::Error;
-use clap::{Arg, ArgAction, ArgMatches, Command, FromArgMatches};
 use prost::{Message, Name};
-use serde_json::Value;
-use taskstore_api::Method;
+use serde_json::{Map, Value};
+use taskstore_api::v1;
 
-use super::setting::{Setting, Values, message};
-use server::json::read_parameters;
+use server::json::{self, Shown};
 use server::protocol::{self, Field, Kind};
 
-/// Which fields of a message a command has.
-pub trait Options: Clone + Send + Sync + 'static {
-    type Of: Message + Name + Default;
-    /// Fields that are given by their place, and not by name.
-    const PLACES: &[&str] = &[];
-    /// Fields that the command lacks, or has in its own way.
-    const WITHOUT: &[&str] = &[];
-    /// The option without which the others mean nothing.
-    const NEEDED: Option<&str> = None;
-    /// Whether names and values are those of files: `--keep 2d` instead of `--keep-ms 172800000`.
-    const AS_IN_FILES: bool = false;
+/// Stands for 0 in queue settings, where a literal 0 could be misread as "allow none".
+const DEFAULT: &str = "default";
+
+/// Field values, keyed by their API names.
+pub type Values = Map<String, Value>;
+
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidValue {
+    #[error("must be a duration with a unit, such as 500ms, 90s, 15m or 7d")]
+    Duration,
+    #[error("must be a duration such as 24h, or a timestamp such as 2026-01-31T08:00Z")]
+    Time,
+    #[error("must be an integer with an optional unit, such as 4096, 200MiB or 5GB")]
+    Size,
+    #[error("must be an integer from 0 to {max}")]
+    Integer { max: u64 },
+    #[error("must be true or false")]
+    Boolean,
+    #[error("must be greater than 0, or {DEFAULT}")]
+    Zero,
+    #[error("cannot be set here")]
+    Unsupported,
 }
 
-/// The options of a command that makes one call. The ids and names that the call is about are given by their place.
-pub type Request<Q> = Fields<Call<Q>>;
-
-#[derive(Debug, Clone)]
-pub struct Call<Q>(PhantomData<Q>);
-
-impl<Q: Method + Name> Options for Call<Q> {
-    type Of = Q;
-    const PLACES: &[&str] = &["id", "name", "queue", "queues"];
-    /// `key` names the lease of a record, and `--full` sets the view.
-    const WITHOUT: &[&str] = &["key", "view", "min_revision"];
+/// A field that users set with a flag or in a file.
+#[derive(Debug, Clone, Copy)]
+pub struct Setting {
+    pub field: &'static Field,
+    /// Whether 0 is spelled `default`.
+    has_default: bool,
 }
 
-/// The values that a command line gives to the fields of a message.
-#[derive(Debug, Clone)]
-pub struct Fields<O> {
-    pub given: Values,
-    of: PhantomData<O>,
+pub fn settings(of: &'static protocol::Message) -> impl Iterator<Item = Setting> {
+    of.fields.iter().map(move |field| Setting::of(of, field))
 }
 
-impl<O: Options> Fields<O> {
-    /// Returns the message, with the namespace if it has one.
-    pub fn message(&self, namespace: &str) -> anyhow::Result<O::Of> {
-        let mut values = self.given.clone();
-        if protocol::message(O::Of::NAME).field("namespace").is_some() {
-            values.insert("namespace".to_owned(), namespace.into());
+impl Setting {
+    pub fn of(message: &protocol::Message, field: &'static Field) -> Setting {
+        let has_default = message.name == v1::QueueRules::NAME;
+        Setting { field, has_default }
+    }
+
+    pub fn name(self) -> String {
+        names::name(self.field.name)
+    }
+
+    fn is_time(self) -> bool {
+        names::is_milliseconds(self.field.name)
+    }
+
+    fn is_size(self) -> bool {
+        self.name().ends_with("_bytes")
+    }
+
+    /// Returns the placeholder for the value in help text.
+    pub fn value_name(self) -> &'static str {
+        match self.field.kind {
+            _ if self.is_time() => "DURATION",
+            _ if self.is_size() => "SIZE",
+            Kind::Flag => "true|false",
+            _ => "NUMBER",
         }
-        message(&values)
-    }
-}
-
-fn fields<O: Options>() -> impl Iterator<Item = &'static Field> {
-    let fields = protocol::message(O::Of::NAME).fields.iter();
-    fields.filter(|field| field.name != "namespace" && !O::WITHOUT.contains(&field.name))
-}
-
-/// Returns the names by which clap knows the options of a message.
-pub fn names<O: Options>() -> impl Iterator<Item = &'static str> {
-    fields::<O>().map(|field| field.name)
-}
-
-/// Returns the name of an option. Where there may be several values, the option names a single one.
-fn option(field: &Field) -> String {
-    let name = field.name.replace('_', "-");
-    match name.strip_suffix('s') {
-        Some(single) if field.is_list => single.to_owned(),
-        _ if name == "lease-token" => "token".to_owned(),
-        _ => name,
-    }
-}
-
-fn argument<O: Options>(field: &'static Field) -> Arg {
-    let name = field.name;
-    let argument = Arg::new(name).help(field.about.trim_end_matches('.'));
-    if O::AS_IN_FILES {
-        let setting = Setting::of(protocol::message(O::Of::NAME), field);
-        return argument
-            .long(setting.name().replace('_', "-"))
-            .value_name(setting.form())
-            .value_parser(move |text: &str| setting.read(text));
-    }
-    let is_place = O::PLACES.contains(&name);
-    let argument = match is_place {
-        true => argument.required(true),
-        false => argument.long(option(field)).required(field.is_required),
-    };
-    let argument = match O::NEEDED.filter(|needed| *needed != name) {
-        Some(needed) => argument.requires(needed),
-        None => argument,
-    };
-    if is_switch::<O>(field) {
-        return argument.action(ArgAction::SetTrue);
-    }
-    let argument = match field.is_list {
-        true if is_place => argument.num_args(1..),
-        true => argument.action(ArgAction::Append),
-        false => argument,
-    };
-    let argument = argument.value_name(option(field).replace('-', "_").to_uppercase());
-    if let Kind::Name(names) = &field.kind {
-        let names = names.all().into_iter().map(str::to_lowercase);
-        let names = PossibleValuesParser::new(names);
-        return argument.value_parser(names.map(|name| Value::from(name.to_uppercase())));
-    }
-    argument.value_parser(move |text: &str| {
-        let text = match field.kind {
-            Kind::Bytes { .. } => STANDARD.encode(text),
-            _ => text.to_owned(),
-        };
-        let one = [(field.name.to_owned(), text.clone())];
-        let read = read_parameters(protocol::message(O::Of::NAME), &[], &one);
-        read.map(|_| Value::from(text))
-            .map_err(|problem| problem.detail)
-    })
-}
-
-fn is_switch<O: Options>(field: &Field) -> bool {
-    matches!(field.kind, Kind::Flag) && !O::AS_IN_FILES
-}
-
-impl<O: Options> clap::Args for Fields<O> {
-    fn augment_args(command: Command) -> Command {
-        command.args(fields::<O>().map(argument::<O>))
     }
 
-    fn augment_args_for_update(command: Command) -> Command {
-        Self::augment_args(command)
-    }
-}
-
-impl<O: Options> FromArgMatches for Fields<O> {
-    fn from_arg_matches(found: &ArgMatches) -> Result<Self, Error> {
-        let value = |field: &Field| {
-            if is_switch::<O>(field) {
-                return found.get_flag(field.name).then(|| true.into());
+    /// Parses a value, or one item of a list.
+    pub fn parse(self, text: &str) -> Result<Value, InvalidValue> {
+        if self.has_default && text == DEFAULT {
+            return Ok(match self.field.kind {
+                Kind::Flag => false.into(),
+                _ => 0.into(),
+            });
+        }
+        let number = match self.field.kind {
+            Kind::Text => return Ok(text.into()),
+            Kind::Bytes { .. } => return Ok(STANDARD.encode(text).into()),
+            // The spellings of YAML 1.2.
+            Kind::Flag => match text {
+                "true" | "True" | "TRUE" => return Ok(true.into()),
+                "false" | "False" | "FALSE" => return Ok(false.into()),
+                _ => return Err(InvalidValue::Boolean),
+            },
+            _ if self.is_time() => duration::parse(text).map(duration::ms)?,
+            _ if self.is_size() => size::parse(text)?,
+            Kind::Number { max } => {
+                let number = text.parse().ok().filter(|number| *number <= max);
+                number.ok_or(InvalidValue::Integer { max })?
             }
-            let mut values = found.get_many::<Value>(field.name)?;
-            if !field.is_list {
-                return values.next().cloned();
-            }
-            // One option may name several values.
-            let items = values.filter_map(Value::as_str);
-            Some(items.flat_map(|text| text.split(',')).collect())
+            _ => return Err(InvalidValue::Unsupported),
         };
-        let given = fields::<O>().filter_map(|field| Some((field.name.to_owned(), value(field)?)));
-        Ok(Fields {
-            given: given.collect(),
-            of: PhantomData,
-        })
+        match number {
+            0 if self.has_default => Err(InvalidValue::Zero),
+            number => Ok(number.into()),
+        }
     }
 
-    fn update_from_arg_matches(&mut self, found: &ArgMatches) -> Result<(), Error> {
-        *self = Self::from_arg_matches(found)?;
-        Ok(())
+    /// Formats a value so that `parse` accepts it.
+    pub fn format(self, value: &Value) -> String {
+        match value.as_u64() {
+            Some(0) if self.has_default => DEFAULT.to_owned(),
+            Some(ms) if self.is_time() => duration::format(ms),
+            Some(bytes) if self.is_size() => size::format(bytes),
+            _ => value.to_string(),
+        }
+    }
+
+    pub fn value(self, values: &Values) -> &Value {
+        values.get(self.field.name).unwrap_or(&Value::Null)
+    }
+}
+
+/// Returns all values of a message, including those of unset fields.
+pub fn values<M: Message + Name>(message: &M) -> Values {
+    let encoded = message.encode_to_vec();
+    let shown = Shown::new(protocol::message(M::NAME), &encoded, true);
+    match serde_json::to_value(shown) {
+        Ok(Value::Object(values)) => values,
+        other => panic!("a message serializes to an object, not {other:?}"),
+    }
+}
+
+pub fn message<M: Message + Name + Default>(values: &Values) -> anyhow::Result<M> {
+    let (of, json) = (protocol::message(M::NAME), serde_json::to_vec(values)?);
+    let encoded = json::read(of, None, &[], &json);
+    let encoded = encoded.map_err(|problem| anyhow!(problem.detail))?;
+    Ok(M::decode(&encoded[..])?)
+}
+
+/// Describes each changed setting as `name before -> after`.
+pub fn changes(
+    among: impl Iterator<Item = Setting>,
+    before: &Values,
+    after: &Values,
+) -> Vec<String> {
+    let described = among.flat_map(|setting| {
+        let (name, before, after) = (setting.name(), setting.value(before), setting.value(after));
+        match (&setting.field.kind, before, after) {
+            _ if before == after => vec![],
+            (Kind::Message(inner), Value::Object(before), Value::Object(after)) => {
+                let inner = settings(protocol::at(*inner));
+                let inner = changes(inner, before, after).into_iter();
+                inner.map(|change| format!("{name}.{change}")).collect()
+            }
+            (Kind::Bytes { .. }, ..) => vec![format!("{name} changed")],
+            _ => {
+                let (before, after) = (setting.format(before), setting.format(after));
+                vec![format!("{name} {before} -> {after}")]
+            }
+        }
+    });
+    described.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn setting(name: &str) -> Setting {
+        let mut settings = settings(protocol::message(v1::QueueRules::NAME));
+        settings.find(|setting| setting.name() == name).unwrap()
+    }
+
+    #[test]
+    fn values_round_trip() {
+        for (name, text, value) in [
+            ("retention", "2d", 172_800_000),
+            ("rate_period", "1m", 60_000),
+            ("backoff_initial", "500ms", 500),
+            ("retention_count", "1000", 1_000),
+            ("max_concurrency", "5", 5),
+            ("max_length", "100000", 100_000),
+            ("max_bytes", "200MiB", 200 << 20),
+            ("max_concurrency", DEFAULT, 0),
+            ("retention", DEFAULT, 0),
+            ("max_bytes", DEFAULT, 0),
+        ] {
+            let setting = setting(name);
+            assert_eq!(setting.parse(text), Ok(value.into()), "{name}");
+            assert_eq!(setting.format(&value.into()), text, "{name}");
+        }
+    }
+
+    #[test]
+    fn ambiguous_and_out_of_range_values_are_rejected() {
+        let max = u32::MAX.into();
+        for (name, text, error) in [
+            ("retention", "172800000", InvalidValue::Duration),
+            ("retention", "0s", InvalidValue::Zero),
+            ("max_bytes", "0MiB", InvalidValue::Zero),
+            ("max_concurrency", "0", InvalidValue::Zero),
+            ("max_concurrency", "5s", InvalidValue::Integer { max }),
+            (
+                "max_concurrency",
+                "4294967296",
+                InvalidValue::Integer { max },
+            ),
+            ("max_concurrency", "-1", InvalidValue::Integer { max }),
+        ] {
+            assert_eq!(setting(name).parse(text), Err(error), "{name} {text}");
+        }
+    }
+
+    #[test]
+    fn changes_include_nested_messages() {
+        let before = v1::CreateRequest {
+            queue: "mail".into(),
+            task: Some(v1::NewTask {
+                lease_ms: 60_000,
+                payload: "a".into(),
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let after = v1::CreateRequest {
+            queue: "two mails".into(),
+            task: Some(v1::NewTask {
+                priority: 5,
+                payload: "b".into(),
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let of = settings(protocol::message(v1::CreateRequest::NAME));
+        let found = changes(of, &values(&before), &values(&after));
+        let expected = [
+            r#"queue "mail" -> "two mails""#,
+            "task.payload changed",
+            "task.priority 0 -> 5",
+            "task.lease 1m -> 0ms",
+        ];
+        assert_eq!(found, expected);
+        assert_eq!(
+            message::<v1::CreateRequest>(&values(&after)).unwrap(),
+            after
+        );
     }
 }

@@ -1,25 +1,24 @@
-//! `taskstore workers`: which worker has which task.
+//! `taskstore workers`: lists running tasks by worker.
 
 use std::process::ExitCode;
 
 use clap::Args;
 use taskstore_api::v1;
 
-use super::columns::Columns;
-use super::store::{Common, PAGE_SIZE, Session};
+use super::connection::{ClientOptions, PAGE_SIZE, Session};
+use super::output::columns::Columns;
 
 #[derive(Debug, Clone, Args)]
 pub struct WorkersArgs {
     #[command(flatten)]
-    pub common: Common,
-    /// Looks only at queues whose names begin with this.
+    pub common: ClientOptions,
+    /// Only queues with this name prefix.
     #[arg(default_value = "", hide_default_value = true)]
     pub prefix: String,
     #[command(flatten)]
     pub columns: Columns<v1::Task>,
 }
 
-/// Prints all running tasks by their workers. The exit code is 1 if the store refuses.
 pub async fn run(args: WorkersArgs) -> anyhow::Result<ExitCode> {
     let show = async |store: &Session| show(store, &args).await;
     args.common.run(show).await
@@ -49,9 +48,9 @@ async fn show(store: &Session, args: &WorkersArgs) -> anyhow::Result<()> {
         tasks,
         ..Default::default()
     };
-    store.tell_in(v1::View::Basic, &found, |found| {
+    store.print_view(v1::View::Basic, &found, |found| {
         match found.tasks.is_empty() {
-            true => eprintln!("no worker has a task"),
+            true => eprintln!("no running tasks"),
             false => args.columns.print(&found.tasks, &["worker", "queue", "id"]),
         }
     });

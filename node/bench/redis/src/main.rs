@@ -1,0 +1,165 @@
+//! `cargo bench-redis`: compares TaskStore with Redis and two replicas, in alternating runs on this machine.
+//!
+//! Both replicate each write to a quorum before they respond. Each client creates, claims and completes one task at a
+//! time on its own connection. Only the ratio is meaningful, because both results depend on the machine.
+
+mod baseline;
+mod rbac;
+
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+
+use anyhow::{Context, Result, ensure};
+use clap::Parser;
+use serde::Deserialize;
+use serde_json::Value;
+use tokio::process::Command;
+
+/// Compare TaskStore's throughput with that of Redis with two replicas.
+#[derive(Parser, Debug)]
+#[command(bin_name = "cargo bench-redis")]
+struct Options {
+    /// Numbers of concurrent clients, each measured separately.
+    #[arg(long, value_delimiter = ',', default_values_t = [1, 16, 64, 256])]
+    clients: Vec<usize>,
+    /// Runs per system and number of clients. The median is reported.
+    #[arg(long, default_value_t = 3)]
+    rounds: usize,
+    /// Duration of each run, in seconds.
+    #[arg(long, default_value_t = 5)]
+    seconds: u64,
+    /// Payload size of each task.
+    #[arg(long, default_value_t = 1_024)]
+    payload_bytes: usize,
+    /// Data directory for both systems. Must be on a disk, not tmpfs.
+    #[arg(long, default_value = "/var/tmp")]
+    dir: PathBuf,
+    /// A `taskstore` binary to measure instead of building this checkout. Repeat it to compare several.
+    #[arg(long, alias = "program")]
+    binary: Vec<PathBuf>,
+    /// Compare TaskStore with and without authorization instead, in ten runs.
+    #[arg(long, alias = "rules", conflicts_with = "rounds")]
+    rbac: bool,
+    /// Pipeline each complete with the next claim in both systems, as workers do.
+    #[arg(long, alias = "together")]
+    pipeline: bool,
+    /// Extra argument for `taskstore bench`, such as --with=--shared-client.
+    #[arg(long, allow_hyphen_values = true)]
+    with: Vec<String>,
+}
+
+/// The result of one run of either system.
+#[derive(Clone, Copy, Debug, Deserialize)]
+struct Run {
+    cycles_per_second: f64,
+    /// CPU time of all servers per 1,000 cycles.
+    #[serde(rename = "processor_ms_per_1000")]
+    cpu_ms_per_1000: f64,
+}
+
+#[tokio::main]
+async fn main() -> Result<()> {
+    let options = &Options::parse();
+    ensure!(options.rounds > 0, "--rounds must be greater than 0");
+    if !options.rbac {
+        let version = output(Command::new("redis-server").arg("--version")).await;
+        version
+            .context("redis-server is required; on Debian, run `apt-get install redis-server`")?;
+    }
+    let binaries = match options.binary.is_empty() {
+        true => vec![build_taskstore().await?],
+        false => options.binary.clone(),
+    };
+    if options.rbac {
+        return rbac::compare(&binaries[0], options).await;
+    }
+    println!(
+        "{:>7}  {:<32} {:>9} {:>8} {:>14}",
+        "clients", "", "cycles/s", "ratio", "CPU ms/1,000"
+    );
+    for clients in &options.clients {
+        let mut redis = Vec::new();
+        let mut own = vec![Vec::new(); binaries.len()];
+        for _ in 0..options.rounds {
+            redis.push(baseline::run(options, *clients).await?);
+            for (binary, runs) in binaries.iter().zip(&mut own) {
+                runs.push(taskstore(binary, options, *clients, &[]).await?);
+            }
+        }
+        let redis = median(&redis);
+        print_row(*clients, "Redis, 2 replicas", redis, redis);
+        for (binary, runs) in binaries.iter().zip(&own) {
+            let name = match binaries.len() {
+                1 => "TaskStore, three members".to_owned(),
+                _ => binary.display().to_string(),
+            };
+            print_row(*clients, &name, median(runs), redis);
+        }
+    }
+    Ok(())
+}
+
+fn print_row(clients: usize, name: &str, run: Run, baseline: Run) {
+    let ratio = run.cycles_per_second / baseline.cycles_per_second;
+    let name = &name[name.ceil_char_boundary(name.len().saturating_sub(32))..];
+    println!(
+        "{clients:>7}  {name:<32} {:>9.0} {ratio:>8.2} {:>14.0}",
+        run.cycles_per_second, run.cpu_ms_per_1000
+    );
+}
+
+/// Returns the run with the median throughput.
+fn median(runs: &[Run]) -> Run {
+    let mut runs = runs.to_vec();
+    runs.sort_by(|a, b| a.cycles_per_second.total_cmp(&b.cycles_per_second));
+    runs[runs.len() / 2]
+}
+
+async fn taskstore(binary: &Path, options: &Options, clients: usize, more: &[&str]) -> Result<Run> {
+    let mut bench = Command::new(binary);
+    // `--rows`, `--together` and `--rules` are the spellings that every version of `taskstore` accepts.
+    bench
+        .args(["bench", "--json", "--rows=cycle"])
+        .arg(format!("--clients={clients}"))
+        .arg(format!("--seconds={}", options.seconds))
+        .arg(format!("--payload-bytes={}", options.payload_bytes))
+        .arg("--dir")
+        .arg(&options.dir)
+        .args(options.pipeline.then_some("--together"))
+        .args(&options.with)
+        .args(more);
+    let text = output(&mut bench).await?;
+    serde_json::from_str(&text).with_context(|| format!("cannot parse {text:?}"))
+}
+
+/// Builds this checkout with the profile of the release images, and returns the binary.
+async fn build_taskstore() -> Result<PathBuf> {
+    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    cargo.args([
+        "programs",
+        "--bin=taskstore",
+        "--message-format=json-render-diagnostics",
+    ]);
+    // Inherited package variables would rerun build scripts, and so rebuild their dependents.
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_MANIFEST_") || text.starts_with("CARGO_PKG_") {
+            cargo.env_remove(&name);
+        }
+    }
+    let binary = output(&mut cargo).await?.lines().find_map(|line| {
+        let message: Value = serde_json::from_str(line).ok()?;
+        message["executable"].as_str().map(PathBuf::from)
+    });
+    binary.context("cargo built no binary")
+}
+
+/// Returns the command's stdout. Its stderr is passed through.
+async fn output(command: &mut Command) -> Result<String> {
+    let name = command.as_std().get_program().display().to_string();
+    let child = command.stdout(Stdio::piped()).spawn();
+    let child = child.with_context(|| format!("cannot run {name}"))?;
+    let output = child.wait_with_output().await?;
+    ensure!(output.status.success(), "{name} failed: {}", output.status);
+    Ok(String::from_utf8(output.stdout)?)
+}

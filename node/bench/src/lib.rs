@@ -1,0 +1,133 @@
+//! The benchmarks behind `taskstore bench`.
+//!
+//! `run` starts a `cluster` of three member processes with TLS, unless it is given an existing store. Each of the
+//! `scenarios` drives a `workload` against it and prints a `report`. The clients come from the crate in `load/`;
+//! `redis/` compares the results with Redis, and `examples/` measures the state machine alone.
+
+mod cluster;
+mod disk;
+mod http;
+mod report;
+mod scenarios;
+mod scrape;
+mod workload;
+
+use std::fmt::Arguments;
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+use serde::Serialize;
+use tracing::subscriber::NoSubscriber;
+
+use taskstore_api::Endpoints;
+
+/// A store that the benchmark does not start itself.
+pub struct ExistingStore {
+    pub endpoints: Endpoints,
+    pub token_file: Option<PathBuf>,
+}
+
+/// Prints one line of results.
+pub type PrintLine = fn(Arguments);
+
+#[derive(Debug, Clone, Args)]
+pub struct Options {
+    /// Directory for the members' data. Must be on a disk, not tmpfs.
+    #[arg(long, default_value = "/var/tmp")]
+    pub dir: PathBuf,
+    /// Duration of each scenario, in seconds.
+    #[arg(long, default_value_t = 10)]
+    pub seconds: u64,
+    /// Payload size of each task.
+    #[arg(long, default_value_t = 1_024)]
+    pub payload_bytes: usize,
+    /// Numbers of concurrent clients. The cycle and batch scenarios run once for each.
+    #[arg(long, value_delimiter = ',', default_values_t = [1, 16, 64, 256])]
+    pub clients: Vec<usize>,
+    /// Tasks per batch in the batched scenarios.
+    #[arg(long, default_value_t = 100)]
+    pub batch: usize,
+    /// Scenarios to run.
+    #[arg(long, alias = "rows", value_delimiter = ',', value_enum,
+          default_values_t = [Scenario::Create, Scenario::Cycle, Scenario::Batch, Scenario::Snapshot, Scenario::LeaderKill])]
+    pub scenarios: Vec<Scenario>,
+    /// Backlog size in the volume and backup scenarios.
+    #[arg(long, default_value_t = 1_000_000)]
+    pub tasks: usize,
+    /// Directory that stands in for the bucket in the backup scenario, ideally on another disk or tmpfs. The default is
+    /// next to the members' data.
+    #[arg(long)]
+    pub bucket_dir: Option<PathBuf>,
+    /// Duration of the steady scenario, in minutes.
+    #[arg(long, default_value_t = 10)]
+    pub minutes: u64,
+    /// Client protocols.
+    #[arg(long, value_delimiter = ',', value_enum, default_values_t = [Protocol::Grpc])]
+    pub protocols: Vec<Protocol>,
+    /// Share one client and its connections, like concurrent tasks in one process.
+    #[arg(long)]
+    pub shared_client: bool,
+    /// Pipeline each complete with the next claim, as workers do. gRPC only.
+    #[arg(long, alias = "together", conflicts_with = "protocols")]
+    pub pipeline: bool,
+    /// Enable authorization. Clients authenticate with a ServiceAccount token.
+    #[arg(long, alias = "rules")]
+    pub rbac: bool,
+    /// Print one JSON object per result instead of a table.
+    #[arg(long)]
+    pub json: bool,
+    /// Keep the members' data and logs afterwards.
+    #[arg(long)]
+    pub keep: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Scenario {
+    /// One client creates one task at a time, at the leader and at a follower.
+    Create,
+    /// Create, claim and complete, one task per call.
+    Cycle,
+    /// Create, claim and complete in batches.
+    Batch,
+    /// Create latency while the leader takes snapshots.
+    Snapshot,
+    /// Failover time: the longest write gap after the leader is killed.
+    LeaderKill,
+    /// Memory, disk, restarts, claims and snapshots with a large backlog.
+    Volume,
+    /// Soak test: checks that memory and disk usage stay flat.
+    Steady,
+    /// Backup, restore test, restore and log shipping with a large backlog, under load.
+    Backup,
+}
+
+impl Scenario {
+    fn needs_local_cluster(self) -> bool {
+        !matches!(self, Scenario::Create | Scenario::Cycle | Scenario::Batch)
+    }
+
+    /// Whether the scenario must not share a store, because leftover tasks would distort the results.
+    fn needs_fresh_store(self) -> bool {
+        matches!(self, Scenario::Volume | Scenario::Steady | Scenario::Backup)
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Protocol {
+    Grpc,
+    Http,
+}
+
+/// Runs the selected scenarios. A local cluster runs the current executable, which must be `taskstore`.
+pub async fn run(
+    options: Options,
+    existing: Option<ExistingStore>,
+    print: PrintLine,
+) -> anyhow::Result<()> {
+    // reqwest needs a provider even without TLS.
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    // Match real applications: without any subscriber, libraries format spans for the `log` crate.
+    let _ = tracing::subscriber::set_global_default(NoSubscriber::default());
+    scenarios::run(options, existing, print).await
+}

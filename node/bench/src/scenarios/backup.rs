@@ -1,0 +1,134 @@
+//! Backups and log shipping under load: their cost to writers, the RPO, and the duration of a backup, a restore test
+//! and a restore compared with a plain copy.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+
+use super::{BACKGROUND_CLIENTS, Runner, WARM_UP};
+use crate::cluster::backup::run_on_bucket;
+use crate::disk::files;
+use crate::report::Report;
+use crate::scrape::{gauge_during, heartbeats_missed};
+use crate::workload::Kind;
+use member::config::Ports;
+
+const UNSHIPPED: &str = "taskstore_log_unshipped_milliseconds";
+
+impl Runner {
+    pub(super) async fn backup(&mut self) -> anyhow::Result<()> {
+        let Some(store) = &self.store else {
+            return Ok(());
+        };
+        let fdatasync_per_second = self.begin_scenario()?;
+        let time = Duration::from_secs(self.options.seconds);
+        let pending = self.load(Kind::Create, 1, 1).await?;
+        // Use the most clients, because spare capacity would hide the cost of a backup.
+        let clients = self.options.clients.iter().copied().max();
+        let clients = clients.unwrap_or(BACKGROUND_CLIENTS);
+        let creates = self.load(Kind::Create, clients, 1).await?;
+        let tasks = self.options.tasks;
+        pending.fill(tasks).await?;
+        store.wait_idle().await?;
+        let bucket = self.options.bucket_dir.as_ref().unwrap_or(&self.dir);
+        let dir = TempDir(bucket.join(format!("taskstore-bucket-{}", std::process::id())));
+        let bucket = dir.0.as_path();
+        fs::create_dir_all(bucket)?;
+
+        let mut report = Report::new("backup", self.print);
+        report.add("tasks", tasks);
+        report.add("payload_bytes", self.options.payload_bytes);
+        report.add("fdatasync_per_second", fdatasync_per_second);
+
+        let follower = store.follower().await?;
+        store.reset_peak_memory();
+        let idle = store.memory(follower)?.resident_bytes;
+        let begin = Instant::now();
+        store.back_up(follower, bucket, "quiet").await?;
+        report.add("backup_seconds", begin.elapsed().as_secs_f64());
+        let peak = store.memory(follower)?.resident_bytes_max;
+        report.add("backup_memory_bytes", peak.saturating_sub(idle));
+
+        report.add("backup_bytes", bytes(bucket)?);
+        report.add("copy_seconds", time_copy(bucket, &self.dir.join("copy"))?);
+        let begin = Instant::now();
+        run_on_bucket(&["backup", "test-restore"], bucket).await?;
+        report.add("drill_seconds", begin.elapsed().as_secs_f64());
+        report.add("restore_seconds", self.restore(bucket).await?);
+
+        let term = store.term().await?;
+        let addresses = store.addresses(Ports::default().health);
+        let before = creates.run_for(time).await?;
+        let missed = heartbeats_missed(&addresses).await?;
+        let busy = store.back_up(follower, bucket, "busy");
+        let (during, _, from) = creates.run_around(WARM_UP, busy).await?;
+        let missed = heartbeats_missed(&addresses).await? - missed;
+        let after = creates.run_for(time).await?;
+        let per_second = (before.per_second() + after.per_second()) / 2.0;
+        let ratio = during.steps_per_second(from, during.ended) / per_second;
+        report.add("creates_per_second", per_second);
+        report.add("creates_during_backup_ratio", ratio);
+        report.add("heartbeats_missed", missed);
+
+        let mut shipping = store.ship_log(follower, bucket).await?;
+        let shipped_before = bytes(bucket)?;
+        let address = &addresses[follower];
+        let work = creates.run_for(time);
+        // A disaster would lose the writes that are not shipped yet.
+        let (shipped, unshipped_ms_max) = gauge_during(address, UNSHIPPED, work).await?;
+        store.until_shipped(&mut shipping).await?;
+        let shipped_bytes = bytes(bucket)? - shipped_before;
+        drop(shipping);
+        let payload_bytes = shipped.tasks * self.options.payload_bytes as u64;
+        let ratio = shipped_bytes as f64 / payload_bytes as f64;
+        report.add("creates_while_shipping_per_second", shipped.per_second());
+        report.add("unshipped_ms_max", unshipped_ms_max);
+        report.add("shipped_per_payload_byte", ratio);
+        report.add("shipped_bytes", shipped_bytes);
+        report.add("restore_with_log_seconds", self.restore(bucket).await?);
+
+        report.add("elections", store.term().await? - term);
+        report.print(self.options.json, &[before, during, after, shipped])
+    }
+
+    /// Returns the duration in seconds of a restore into a temporary directory.
+    async fn restore(&self, bucket: &Path) -> anyhow::Result<f64> {
+        let data_dir = self.dir.join("restored");
+        let path = data_dir.to_str().context("--dir is not UTF-8")?;
+        let begin = Instant::now();
+        run_on_bucket(&["restore", "--data-dir", path], bucket).await?;
+        let seconds = begin.elapsed().as_secs_f64();
+        fs::remove_dir_all(&data_dir)?;
+        Ok(seconds)
+    }
+}
+
+/// Removed on drop.
+struct TempDir(PathBuf);
+
+impl Drop for TempDir {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+/// Returns the duration in seconds of a copy with fsync. Removes the copy.
+fn time_copy(from: &Path, to: &Path) -> anyhow::Result<f64> {
+    let begin = Instant::now();
+    for (file, _) in files(from)? {
+        let target = to.join(file.strip_prefix(from)?);
+        fs::create_dir_all(target.parent().unwrap_or(to))?;
+        fs::copy(file, &target)?;
+        File::open(&target)?.sync_all()?;
+    }
+    let seconds = begin.elapsed().as_secs_f64();
+    fs::remove_dir_all(to)?;
+    Ok(seconds)
+}
+
+fn bytes(dir: &Path) -> io::Result<u64> {
+    Ok(files(dir)?.iter().map(|(_, of)| of.len()).sum())
+}

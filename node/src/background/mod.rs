@@ -1,0 +1,10 @@
+//! A member's background jobs. They monitor disk usage and access rules, reload certificates, detect removal and log
+//! loss, and transfer leadership away from a fenced or lagging member.
+
+pub mod access;
+pub mod disk_usage;
+pub mod fence;
+pub mod lagging_leader;
+pub mod lost_log;
+pub mod reload;
+pub mod removal;

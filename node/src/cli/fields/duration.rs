@@ -1,0 +1,105 @@
+//! Parses and formats durations such as `500ms`, `1h30m` and `7d`, and times relative to now.
+
+use std::time::Duration;
+
+use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp, Zoned};
+
+use super::InvalidValue;
+
+/// Rejects a number without a unit as ambiguous.
+pub fn parse(text: &str) -> Result<Duration, InvalidValue> {
+    let signed = |span: Span| span.to_duration(SpanRelativeTo::days_are_24_hours());
+    let parsed = text.parse().and_then(signed);
+    let parsed = parsed.and_then(|signed: SignedDuration| Duration::try_from(signed));
+    parsed.map_err(|_| InvalidValue::Duration)
+}
+
+/// Parses a timestamp, or a duration before now, as Unix milliseconds.
+pub fn parse_past(text: &str) -> Result<u64, InvalidValue> {
+    parse_time(text, Span::negate)
+}
+
+/// Parses a timestamp, or a duration after now, as Unix milliseconds.
+pub fn parse_future(text: &str) -> Result<u64, InvalidValue> {
+    parse_time(text, |span| span)
+}
+
+fn parse_time(text: &str, direction: fn(Span) -> Span) -> Result<u64, InvalidValue> {
+    let relative = || {
+        let span = direction(text.parse().ok()?);
+        Some(Zoned::now().checked_add(span).ok()?.timestamp())
+    };
+    let time = text.parse::<Timestamp>().ok().or_else(relative);
+    let ms = time.and_then(|time| u64::try_from(time.as_millisecond()).ok());
+    ms.ok_or(InvalidValue::Time)
+}
+
+/// Rounds up to whole milliseconds, because 0 means "unset" in a request.
+pub fn ms(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
+}
+
+const UNITS: [(u64, &str); 5] = [
+    (86_400_000, "d"),
+    (3_600_000, "h"),
+    (60_000, "m"),
+    (1_000, "s"),
+    (1, "ms"),
+];
+
+/// Uses the largest unit that needs no fraction, so that `parse` returns the same value.
+pub fn format(ms: u64) -> String {
+    let mut units = UNITS.into_iter();
+    let unit = units.find(|(size, _)| ms > 0 && ms.is_multiple_of(*size));
+    let (size, unit) = unit.unwrap_or((1, "ms"));
+    format!("{}{unit}", ms / size)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_duration_needs_a_unit() {
+        for (text, expected) in [
+            ("500ms", 500),
+            ("90s", 90_000),
+            ("15m", 900_000),
+            ("1h30m", 5_400_000),
+            ("7d", 604_800_000),
+            ("1.5h", 5_400_000),
+            ("0s", 0),
+            ("10us", 1),
+        ] {
+            assert_eq!(parse(text).map(ms), Ok(expected), "{text}");
+        }
+        for text in ["", "90", "-5m", "5m ago", "soon", "1mo"] {
+            assert_eq!(parse(text), Err(InvalidValue::Duration), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_time_is_absolute_or_relative_to_now() {
+        let now = || Timestamp::now().as_millisecond() as u64;
+        let before = now();
+        let (past, future) = (parse_past("1h").unwrap(), parse_future("1h").unwrap());
+        let now = before..=now();
+        assert!(now.contains(&(past + 3_600_000)) && now.contains(&(future - 3_600_000)));
+        assert_eq!(parse_future("1970-01-01T00:01Z"), Ok(60_000));
+        assert_eq!(parse_future("60000"), Err(InvalidValue::Time));
+    }
+
+    #[test]
+    fn a_formatted_duration_parses_to_the_same_value() {
+        for (length, written) in [
+            (0, "0ms"),
+            (1_500, "1500ms"),
+            (90_000, "90s"),
+            (3_600_000, "1h"),
+            (172_800_000, "2d"),
+        ] {
+            assert_eq!(format(length), written);
+            assert_eq!(parse(written).map(ms), Ok(length));
+        }
+    }
+}

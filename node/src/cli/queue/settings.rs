@@ -1,0 +1,89 @@
+//! Updates some settings of a queue and keeps the others.
+
+use anyhow::anyhow;
+use prost::Name;
+use taskstore_api::v1;
+
+use crate::cli::connection::Session;
+use crate::cli::fields::{Setting, Values, changes, message, settings, values};
+use server::convert::Arrival;
+use server::operations::Call;
+use server::protocol;
+use service::clock::now_ms;
+use state::FEATURE_LEVEL;
+
+const PAUSED: &str = "paused";
+
+/// Returns the fields of `QueueRules`, plus `paused`.
+pub fn queue_settings() -> impl Iterator<Item = Setting> {
+    let rules = settings(protocol::message(v1::QueueRules::NAME));
+    let queue = settings(protocol::message(v1::Queue::NAME));
+    rules.chain(queue.filter(|setting| setting.field.name == PAUSED))
+}
+
+pub fn current_values(queue: &v1::Queue) -> Values {
+    let mut set = values(&queue.rules.unwrap_or_default());
+    set.insert(PAUSED.to_owned(), queue.paused.into());
+    set
+}
+
+/// The settings to change, with their new values.
+#[derive(Debug, Default)]
+pub struct QueueSettings(pub Values);
+
+impl QueueSettings {
+    /// Updates the queue, or only validates the update in a dry run. Returns the resulting queue and the changes.
+    pub async fn apply(
+        &self,
+        store: &Session,
+        queue: &str,
+        dry_run: bool,
+    ) -> anyhow::Result<(v1::Queue, Vec<String>)> {
+        let get = v1::GetQueueRequest {
+            namespace: store.namespace.clone(),
+            queue: queue.to_owned(),
+        };
+        let before = store.client.get_queue(get).await?;
+        let current = current_values(&before);
+        let mut desired = current.clone();
+        desired.extend(self.0.clone());
+        let changes = changes(queue_settings(), &current, &desired);
+        let paused = desired.remove(PAUSED) == Some(true.into());
+        let set = v1::SetQueueRequest {
+            namespace: store.namespace.clone(),
+            queue: queue.to_owned(),
+            rules: Some(message(&desired)?),
+        };
+        let mut after = v1::Queue {
+            rules: set.rules,
+            paused,
+            ..before.clone()
+        };
+        if dry_run {
+            validate(set)?;
+            return Ok((after, changes));
+        }
+        // Pause first and resume last, so that no task starts under a half-applied update.
+        if paused && !before.paused {
+            store.set_paused(queue, true).await?;
+        }
+        if after.rules != before.rules {
+            after.rules = store.client.set_queue(set).await?.rules;
+        }
+        if before.paused && !paused {
+            store.set_paused(queue, false).await?;
+        }
+        Ok((after, changes))
+    }
+}
+
+/// Validates a request as a member would.
+pub fn validate(request: impl Call) -> anyhow::Result<()> {
+    let arrival = Arrival {
+        now_ms: now_ms(),
+        level: FEATURE_LEVEL,
+        sent: &[],
+    };
+    let checked = request.ask(arrival).map(drop);
+    checked.map_err(|problem| anyhow!(problem.detail))
+}
