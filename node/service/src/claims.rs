@@ -131,7 +131,7 @@ impl Claims {
 }
 
 fn room_full() -> Error {
-    overloaded(WAITERS_MAX, "claims waiting")
+    overloaded(WAITERS_MAX, "waiting claims")
 }
 
 impl Waiter {
@@ -364,7 +364,7 @@ impl Room {
                 }
             }
             Ok(other) => {
-                let reason = format!("a claim was answered with {other:?}");
+                let reason = format!("unexpected outcome of a claim: {other:?}");
                 done.waiter.turn_away(Miss::Unknown(reason));
             }
             Err(miss) => done.waiter.turn_away(miss),

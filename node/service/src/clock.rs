@@ -122,9 +122,9 @@ fn tell(refused: Option<Step>) {
     match refused {
         Some(step) => tracing::warn!(
             ahead_seconds = step.ahead.as_secs(),
-            "the system clock is ahead; the store goes by the time before, until the clocks of most voters agree"
+            "the system clock jumped forward; ignoring the jump until a quorum of voters agrees"
         ),
-        None => tracing::info!("the store goes by the system clock again"),
+        None => tracing::info!("using the system clock again"),
     }
 }
 

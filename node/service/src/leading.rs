@@ -49,7 +49,7 @@ impl Service {
         });
         let answer = self.find_leader(read, deadline).await?;
         let Response::Page(page) = answer else {
-            let reason = "the leader's answer does not fit the request";
+            let reason = "unexpected response from the leader";
             return Err(unavailable(UnavailableCause::NotReady, reason));
         };
         self.waits.applied(page.revision, deadline).await
@@ -79,7 +79,7 @@ impl Service {
                     answer = self.forward(self.leader(leader, refusals), &request, deadline) => answer,
                     // The member that was asked may have died without closing its connection.
                     Ok(_) = role.wait_for(|now| *now != seen) => {
-                        Err(Miss::Unknown("the leader changed meanwhile".into()))
+                        Err(Miss::Unknown("the leader changed during the request".into()))
                     }
                 },
             };
@@ -220,18 +220,18 @@ impl Service {
                     .await
             }
             Err(error) => {
-                let reason = format!("the forwarded request was not understood: {error}");
+                let reason = format!("cannot decode the forwarded request: {error}");
                 Err(unavailable(UnavailableCause::NotReady, &reason))
             }
         };
         let answer = answer.map(|response| old::at_level(response, self.gate.level()));
         let encode = |answer: &Result<Response, Error>| {
-            postcard::to_stdvec(answer).expect("an answer of plain values always encodes")
+            postcard::to_stdvec(answer).expect("a response of plain values always encodes")
         };
         let mut body = encode(&answer);
         if body.len() > FRAME_BYTES_MAX - ANSWER_FRAME_BYTES {
             // A frame over the limit would close the connection, and with it all calls that share it.
-            let bound = format!("an answer has {FRAME_BYTES_MAX} bytes at most");
+            let bound = format!("{FRAME_BYTES_MAX} bytes per response");
             body = encode(&Err(Error::TooLarge { bound }));
         }
         Bytes::from(body)
@@ -239,7 +239,7 @@ impl Service {
 }
 
 fn not_understood(error: impl std::fmt::Display) -> Miss {
-    Miss::Unknown(format!("the leader's answer was not understood: {error}"))
+    Miss::Unknown(format!("cannot decode the leader's response: {error}"))
 }
 
 /// Lets apply look what the caller may do, where its rules do not cover all that the command may be about.

@@ -134,7 +134,7 @@ impl Miss {
         match self {
             Miss::Final(error) => error,
             Miss::Unknown(reason) => Error::OutcomeUnknown { reason },
-            Miss::NotHere => unavailable(UnavailableCause::NoLeader, "this member does not lead"),
+            Miss::NotHere => unavailable(UnavailableCause::NoLeader, "this member is not the leader"),
         }
     }
 }
@@ -254,7 +254,7 @@ impl Service {
             // The member that sent the request has applied its level already, and tries again.
             (Err(_), Origin::Peer) => Err(unavailable(
                 UnavailableCause::NotReady,
-                "the member has not reached the feature level of the request yet",
+                "the member has not yet reached the feature level that the request requires",
             )),
         }
     }

@@ -43,31 +43,31 @@ macro_rules! gauges {
 }
 
 gauges! {
-    queues: "queues", "Queues of the store";
-    oldest_available: "oldest_available_seconds", "Age of the oldest task that waits for a worker, in any queue";
-    payload_bytes: "payload_bytes", "Payload bytes of tasks that are not finished, on the disk and on their way to it";
-    records: "records", "Records of the store";
-    record_bytes: "record_bytes", "Bytes of the keys and values of all records";
-    waiters: "waiters", "Requests that wait on this member, claims included";
-    proposals_waiting: "proposals_waiting", "Commands waiting for the next entry";
-    forwards: "forwards_in_flight", "Requests of clients that this member has forwarded to the leader";
-    connections: "connections", "Open connections of clients";
-    ready: "ready", "1 once this member has caught up since its start";
+    queues: "queues", "Number of queues";
+    oldest_available: "oldest_available_seconds", "Age of the oldest available task in any queue";
+    payload_bytes: "payload_bytes", "Payload bytes of unfinished tasks, on disk or buffered";
+    records: "records", "Number of key-value records";
+    record_bytes: "record_bytes", "Total size of record keys and values";
+    waiters: "waiters", "Long polls waiting on this member, including claims";
+    proposals_waiting: "proposals_waiting", "Commands queued for the next Raft entry";
+    forwards: "forwards_in_flight", "In-flight client requests forwarded to the leader";
+    connections: "connections", "Open client connections";
+    ready: "ready", "1 once this member has caught up after starting";
     term: "raft_term", "Raft term";
     leader: "raft_leader_id", "Member id of the leader, 0 when none is known";
-    leads: "raft_leads", "1 while this member leads";
+    leads: "raft_leads", "1 if this member is the leader";
     last_log_index: "raft_last_log_index", "Index of the last entry in the log";
     committed_index: "raft_committed_index", "Index of the last committed entry";
     applied_index: "raft_applied_index", "Index of the last applied entry";
     snapshot_index: "raft_snapshot_index", "Index of the newest snapshot";
-    log_bytes: "log_bytes", "Bytes of the log on disk, reserved segments included";
-    log_live_bytes: "log_live_bytes", "Bytes of the log since the last purge";
-    log_shipped_index: "log_shipped_index", "Index of the last entry that this member has shipped to a bucket; 0 while it ships none";
-    log_unshipped_ms: "log_unshipped_milliseconds", "Time whose writes a disaster would lose now, by the store's clock, while this member ships its log; all time until the bucket has answered";
-    resident_bytes: "resident_bytes", "Memory of the process";
+    log_bytes: "log_bytes", "Size of the log on disk, including preallocated segments";
+    log_live_bytes: "log_live_bytes", "Size of the log entries that have not been purged";
+    log_shipped_index: "log_shipped_index", "Index of the last entry shipped to the bucket; 0 if this member is not shipping";
+    log_unshipped_ms: "log_unshipped_milliseconds", "Log shipping lag (the current RPO) by the store's clock; until the bucket responds, the whole log counts as unshipped";
+    resident_bytes: "resident_bytes", "Resident memory of the process";
     disk_high_water: "disk_high_water", "1 while this member's disk is nearly full";
-    clock_step_refused_ms: "clock_step_refused_milliseconds", "How far the system clock has jumped ahead of the time that this member uses";
-    feature_level: "feature_level", "Feature level that the cluster runs at";
+    clock_step_refused_ms: "clock_step_refused_milliseconds", "Size of the forward jump of the system clock that this member is ignoring";
+    feature_level: "feature_level", "Active feature level of the cluster";
 }
 
 macro_rules! metrics {
@@ -98,17 +98,17 @@ macro_rules! metrics {
 }
 
 metrics! {
-    requests: Family<Labels<2>, Counter> = Family::default(), "requests", "Requests answered, by operation and code";
-    request_seconds: Family<Labels<1>, Histogram, fn() -> Histogram> = Family::new_with_constructor(latency), "request_seconds", "Time from a request to its answer, waits of claims included";
-    admin_requests: Family<Labels<1, String>, Counter> = Family::default(), "admin_requests", "Requests of the operator, by method of the admin service";
-    tasks: Family<Labels<1>, Gauge> = Family::default(), "tasks", "Tasks by state, finished rows included";
-    pub entry_commands: Histogram = Histogram::new(exponential_buckets(1.0, 2.0, 11)), "entry_commands", "Commands in one Raft entry";
-    pub commit_seconds: Histogram = latency(), "commit_seconds", "Time from a proposal to its outcome";
-    pub log_flush_seconds: Histogram = latency(), "log_flush_seconds", "One write and fdatasync of the log";
-    pub log_torn_frames: Counter = Counter::default(), "log_torn_frames", "Unacknowledged last frames cut at start, after a power cut";
-    pub snapshots: Counter = Counter::default(), "snapshots", "Snapshots cut";
-    pub heartbeats_missed: Counter = Counter::default(), "heartbeats_missed", "Heartbeats that came late or not at all from a leader that stayed the leader";
-    pub connections_refused: Counter = Counter::default(), "connections_refused", "Connections of clients closed before their first request";
+    requests: Family<Labels<2>, Counter> = Family::default(), "requests", "Completed requests by operation and code";
+    request_seconds: Family<Labels<1>, Histogram, fn() -> Histogram> = Family::new_with_constructor(latency), "request_seconds", "Request latency, including long polling";
+    admin_requests: Family<Labels<1, String>, Counter> = Family::default(), "admin_requests", "Admin API requests by method";
+    tasks: Family<Labels<1>, Gauge> = Family::default(), "tasks", "Tasks by state, including retained finished tasks";
+    pub entry_commands: Histogram = Histogram::new(exponential_buckets(1.0, 2.0, 11)), "entry_commands", "Commands per Raft entry";
+    pub commit_seconds: Histogram = latency(), "commit_seconds", "Latency from proposal to apply";
+    pub log_flush_seconds: Histogram = latency(), "log_flush_seconds", "Latency of one log write and fdatasync";
+    pub log_torn_frames: Counter = Counter::default(), "log_torn_frames", "Torn, unacknowledged log frames truncated at startup";
+    pub snapshots: Counter = Counter::default(), "snapshots", "Snapshots taken";
+    pub heartbeats_missed: Counter = Counter::default(), "heartbeats_missed", "Late or missed heartbeats from a leader that remained the leader";
+    pub connections_refused: Counter = Counter::default(), "connections_refused", "Client connections closed before their first request";
 }
 
 impl Metrics {
@@ -146,7 +146,7 @@ impl Metrics {
     pub fn text(&self) -> String {
         let mut out = String::new();
         text::encode(&mut out, &self.registry)
-            .expect("a String takes everything that is written to it");
+            .expect("writing to a String cannot fail");
         out
     }
 }

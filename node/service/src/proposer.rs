@@ -83,7 +83,7 @@ impl Proposer {
         let command = encoded.unwrap_or_else(|| command.encode().into());
         if command.len() > COMMAND_BYTES_MAX {
             let bytes = command.len();
-            let bound = format!("one call has {COMMAND_BYTES_MAX} bytes at most, this one {bytes}");
+            let bound = format!("{COMMAND_BYTES_MAX} bytes per call, got {bytes}");
             return Err(Error::TooLarge { bound });
         }
         Ok(command)
@@ -95,7 +95,7 @@ impl Proposer {
             .room
             .clone()
             .try_acquire_many_owned(command.len() as u32)
-            .map_err(|_| overloaded(PROPOSALS_WAITING_BYTES_MAX, "bytes of commands waiting"))?;
+            .map_err(|_| overloaded(PROPOSALS_WAITING_BYTES_MAX, "bytes of pending proposals"))?;
         let (reply, outcome) = oneshot::channel();
         self.queue
             .try_send(Proposal {
@@ -103,7 +103,7 @@ impl Proposer {
                 reply,
                 _waiting: waiting,
             })
-            .map_err(|_| overloaded(PROPOSALS_WAITING_MAX, "commands waiting"))?;
+            .map_err(|_| overloaded(PROPOSALS_WAITING_MAX, "pending proposals"))?;
         // The proposing task holds one more command while it waits.
         self.flights.hear(self.waiting() + 1);
         Ok(outcome)

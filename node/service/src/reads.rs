@@ -78,7 +78,7 @@ impl Service {
             | Request::Called { .. }
             | Request::Here(_) => Err(Miss::Final(unavailable(
                 UnavailableCause::NotReady,
-                "the request is no read of rows",
+                "the request is not a read",
             ))),
         }
     }
@@ -108,10 +108,10 @@ impl Service {
         tasks: impl ExactSizeIterator<Item = &'a TaskView>,
     ) -> Result<Vec<Option<Bytes>>, Miss> {
         self.state.payloads(tasks).await.map_err(|error| {
-            tracing::warn!(%error, "payloads cannot be read");
+            tracing::warn!(%error, "cannot read payloads");
             Miss::Final(unavailable(
                 UnavailableCause::NotReady,
-                "the member's disk is full and payloads on it cannot be read",
+                "cannot read payloads: the member's disk is full",
             ))
         })
     }

@@ -197,7 +197,7 @@ pub(super) fn get_records(state: &State, namespace: &Name, keys: &[Key]) -> Resu
     let bytes: usize = records.iter().map(|record| record.value.len()).sum();
     if bytes > WRITE_BYTES_MAX {
         let bound =
-            format!("an answer has {WRITE_BYTES_MAX} bytes of values at most; ask for fewer keys");
+            format!("{WRITE_BYTES_MAX} bytes of values per response; request fewer keys");
         return Err(Error::TooLarge { bound });
     }
     Ok(Records {

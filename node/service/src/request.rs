@@ -284,21 +284,20 @@ pub enum Error {
         retry_after_ms: u64,
     },
     /// A limit on work in flight was reached. Nothing was appended.
-    #[error("over the bound: {bound}")]
+    #[error("limit exceeded: {bound}")]
     Overloaded { bound: String, retry_after_ms: u64 },
     /// A voter's disk is nearly full. Creates are refused, and settles are not.
-    #[error("the disk of a voter is nearly full; tasks can still be settled")]
+    #[error("a voter's disk is nearly full; tasks can still be settled")]
     DiskHighWater,
     /// An entry was appended, and its outcome is unknown. The same request with the same ids can safely be
     /// sent again.
-    #[error("{reason}; send it again with the same ids")]
+    #[error("{reason}; retry with the same ids")]
     OutcomeUnknown { reason: String },
     /// The request, or its answer, is larger than members can forward. Nothing was appended.
-    #[error("over the bound: {bound}")]
+    #[error("limit exceeded: {bound}")]
     TooLarge { bound: String },
     #[error(
-        "the store no longer knows what was deleted since that revision; list the records again, and go on from the \
-         revision of the first page"
+        "that revision has been compacted; list the records again, and watch from the revision of the first page"
     )]
     Compacted,
 }

@@ -221,7 +221,7 @@ impl Job {
                 self.took = begun.elapsed();
             }
             Err(reason) => {
-                tracing::warn!(reason, retry_after = ?self.retry_after, "snapshot delayed");
+                tracing::warn!(reason, retry_after = ?self.retry_after, "snapshot failed; will retry");
                 self.not_before = Instant::now() + self.retry_after;
                 self.retry_after = longer(self.retry_after);
             }
@@ -302,7 +302,7 @@ impl Job {
 async fn verify(store: Arc<Store>) {
     let verified = tokio::task::spawn_blocking(move || store.snapshots().verify());
     if let Ok(Err(error)) = verified.await {
-        tracing::warn!(%error, "the snapshots cannot be verified, so the log is not purged");
+        tracing::warn!(%error, "cannot verify the snapshots; the log will not be purged");
     }
 }
 

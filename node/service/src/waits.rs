@@ -84,10 +84,10 @@ impl Waits {
     /// Takes room for a request that is about to wait. `bytes` is the size of what it holds meanwhile.
     pub(super) fn place(&self, bytes: usize) -> Result<Place, Error> {
         let one = self.places.clone().try_acquire_owned();
-        let one = one.map_err(|_| overloaded(WAITERS_MAX, "requests waiting"))?;
+        let one = one.map_err(|_| overloaded(WAITERS_MAX, "waiting requests"))?;
         let wanted = u32::try_from(bytes).unwrap_or(u32::MAX);
         let bytes = self.bytes.clone().try_acquire_many_owned(wanted);
-        let bytes = bytes.map_err(|_| overloaded(WAITERS_BYTES_MAX, "bytes of writes waiting"))?;
+        let bytes = bytes.map_err(|_| overloaded(WAITERS_BYTES_MAX, "bytes of waiting writes"))?;
         Ok(Place {
             _one: one,
             _bytes: bytes,
@@ -109,7 +109,7 @@ impl Waits {
             left = self.left() => Err(left),
             () = sleep_until(deadline.into()) => Err(unavailable(
                 UnavailableCause::NotReady,
-                "this member has not yet applied the revision that was asked for",
+                "this member has not yet applied the requested revision",
             )),
         }
     }
@@ -217,7 +217,7 @@ impl Waits {
         let mut is_led = self.is_led.clone();
         // An error means that the engine has ended.
         let _ = is_led.wait_for(|is_led| !is_led).await;
-        unavailable(UnavailableCause::NoLeader, "this member hears no leader")
+        unavailable(UnavailableCause::NoLeader, "this member has lost contact with the leader")
     }
 }
 

@@ -34,7 +34,7 @@ impl Service {
         let outcome = self.begin(command, None, deadline).await?;
         match tokio::time::timeout_at(deadline.into(), outcome).await {
             Ok(outcome) => answer(outcome),
-            Err(_) => Err(Miss::Unknown("not committed in time".into())),
+            Err(_) => Err(Miss::Unknown("timed out waiting for the commit".into())),
         }
     }
 
@@ -80,7 +80,7 @@ impl Service {
             // The log of the next leader may have room.
             () = self.waits.resigned() => Err(Miss::NotHere),
             () = tokio::time::sleep_until(until.into()) => Err(Miss::Final(Error::Overloaded {
-                bound: "the log has no room until the next snapshot is written".into(),
+                bound: "the log is full until the next snapshot is written".into(),
                 retry_after_ms: RETRY_AFTER.as_millis() as u64,
             })),
         }
@@ -199,7 +199,7 @@ impl Service {
         let granted = match tokio::time::timeout_at(deadline.into(), answer).await {
             Ok(Ok(granted)) => granted?,
             Ok(Err(_)) => return Err(Miss::Unknown("the member is stopping".into())),
-            Err(_) => return Err(Miss::Unknown("not committed in time".into())),
+            Err(_) => return Err(Miss::Unknown("timed out waiting for the commit".into())),
         };
         if granted.is_empty() && !granted.committed {
             // A newer leader may have tasks that this member does not know of.

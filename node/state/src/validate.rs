@@ -102,7 +102,7 @@ impl Fields {
     pub fn new_task_id(self, text: &str) -> Result<TaskId, Invalid> {
         match text {
             "." | ".." => {
-                let bound = "must not be '.' or '..', which clients take out of the path of a URL";
+                let bound = "must not be '.' or '..', which clients remove from URL paths";
                 Err(self.invalid("id", bound))
             }
             _ => self.task_id("id", text),
@@ -114,7 +114,7 @@ impl Fields {
         if text.len() <= bytes_max && !text.chars().any(char::is_control) {
             return Ok(());
         }
-        let bound = format!("must be at most {bytes_max} bytes, none a control character");
+        let bound = format!("must be at most {bytes_max} bytes, without control characters");
         Err(self.invalid(name, bound))
     }
 
@@ -122,7 +122,7 @@ impl Fields {
         if bytes <= bytes_max {
             return Ok(());
         }
-        let bound = format!("must be at most {bytes_max} bytes, and has {bytes}");
+        let bound = format!("must be at most {bytes_max} bytes, got {bytes}");
         Err(self.too_large(name, bound))
     }
 
@@ -131,7 +131,7 @@ impl Fields {
         if items <= items_max {
             return Ok(());
         }
-        let bound = format!("must be at most {items_max} items, and has {items}");
+        let bound = format!("must have at most {items_max} items, got {items}");
         Err(self.too_large(name, bound))
     }
 
@@ -147,7 +147,7 @@ impl Fields {
         let number = number.into();
         match number <= max {
             true => Ok(()),
-            false => Err(self.invalid(name, format!("must be 0 to {max}, and is {number}"))),
+            false => Err(self.invalid(name, format!("must be 0 to {max}, got {number}"))),
         }
     }
 
@@ -158,10 +158,10 @@ impl Fields {
             return self.at_most(name, value, latest_ms);
         }
         let hint = match value.checked_mul(1_000).filter(|ms| *ms >= TIME_MS_MIN) {
-            Some(ms) => format!("a time in seconds; write {ms}"),
-            None => format!("no such time; now is {now_ms}"),
+            Some(ms) => format!("in seconds; use {ms}"),
+            None => format!("too small; the current time is {now_ms}"),
         };
-        let bound = format!("must be Unix time in milliseconds, and {value} is {hint}");
+        let bound = format!("must be Unix time in milliseconds, but {value} is {hint}");
         Err(self.invalid(name, bound))
     }
 
@@ -170,7 +170,7 @@ impl Fields {
         if value == 0 || (min..=max).contains(&value) {
             return Ok(());
         }
-        let bound = format!("must be {min} to {max}, or 0 for the default, and is {value}");
+        let bound = format!("must be {min} to {max}, or 0 for the default, got {value}");
         Err(self.invalid(name, bound))
     }
 }

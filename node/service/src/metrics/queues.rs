@@ -60,7 +60,7 @@ impl Collector for Queues {
         if queues.is_empty() {
             return Ok(());
         }
-        let help = "Unfinished tasks of a queue by state; the leader has this";
+        let help = "Unfinished tasks of a queue by state; leader only";
         let mut tasks = encoder.encode_descriptor("queue_tasks", help, None, MetricType::Gauge)?;
         for view in queues.iter() {
             let [namespace, queue] = named(view);
@@ -84,7 +84,7 @@ impl Collector for Queues {
                 }
             }
         }
-        let help = "What happened to the tasks of a queue; the leader has this";
+        let help = "Task lifecycle events of a queue; leader only";
         let mut events =
             encoder.encode_descriptor("queue_events", help, None, MetricType::Counter)?;
         for view in queues.iter() {

@@ -42,17 +42,17 @@ pub fn time_zone(name: &str) -> Option<TimeZone> {
 pub fn next_tick(schedule: &v1::Schedule, tick_ms: u64, after_ms: u64) -> Result<u64, Invalid> {
     let every_ms = schedule.every_ms;
     match (schedule.cron.is_empty(), every_ms) {
-        (true, 0) => wrong("cron", "or every_ms must be given"),
+        (true, 0) => wrong("cron", "or every_ms is required"),
         (false, 0) => Cron::parse(&schedule.cron, &schedule.time_zone)?.next(after_ms),
-        (false, _) => wrong("every_ms", "must not be given beside cron"),
+        (false, _) => wrong("every_ms", "cannot be combined with cron"),
         _ if !schedule.time_zone.is_empty() => {
-            wrong("time_zone", "must not be given beside every_ms")
+            wrong("time_zone", "cannot be combined with every_ms")
         }
         _ if !(SCHEDULE_EVERY_MS_MIN..=NOT_BEFORE_AHEAD_MS_MAX).contains(&every_ms) => {
             let (min, max) = (SCHEDULE_EVERY_MS_MIN, NOT_BEFORE_AHEAD_MS_MAX);
             wrong(
                 "every_ms",
-                format!("must be {min} to {max}, and is {every_ms}"),
+                format!("must be {min} to {max}, got {every_ms}"),
             )
         }
         _ => {
@@ -87,7 +87,7 @@ impl Cron {
         *day = days;
         let follows_clock = hour.contains(['*', '/']);
         let Some(zone) = time_zone(zone) else {
-            let bound = "must be a name of the IANA database, such as Europe/Berlin, and is";
+            let bound = "must be an IANA time zone, such as Europe/Berlin, got";
             return wrong("time_zone", format!("{bound} {zone}"));
         };
         match parse_crontab(&format!("{} UTC", fields.join(" "))) {
@@ -108,7 +108,7 @@ impl Cron {
         });
         match next {
             Some(next) => Ok(next.as_millisecond() as u64),
-            None => wrong("cron", "names a day that does not come within four years"),
+            None => wrong("cron", "matches no date within the next four years"),
         }
     }
 
@@ -162,7 +162,7 @@ fn why_malformed(fields: &[String]) -> String {
     };
     let place = (0..FIELDS.len()).find(is_malformed).unwrap_or_default();
     let (found, expected) = (&fields[place], FIELDS[place]);
-    format!("has {found} where {expected}, a range, a step or a list of them must be")
+    format!("has {found} where {expected}, a range, a step or a list is expected")
 }
 
 #[cfg(test)]
@@ -322,7 +322,7 @@ mod tests {
             ..cron(fields, time_zone)
         };
         for (schedule, field, words) in [
-            (every(0, "", ""), "cron", "or every_ms must be given"),
+            (every(0, "", ""), "cron", "or every_ms is required"),
             (every(5_000, "* * * * *", ""), "every_ms", "beside cron"),
             (every(5_000, "", "UTC"), "time_zone", "beside every_ms"),
             (every(999, "", ""), "every_ms", "must be 1000 to "),

@@ -9,7 +9,7 @@ use crate::store::{PayloadEffect, State};
 /// Going on would make this member differ from the others: the process ends.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FatalError {
-    #[error("feature level {level} is not known to this build, which knows up to {known}")]
+    #[error("feature level {level} is not supported: this version supports up to {known}")]
     UnknownLevel { level: u32, known: u32 },
 }
 

@@ -73,7 +73,7 @@ impl Settle {
             (row.queue, state_now, error_before)
         });
         let (queue, state_now, error_before) =
-            settled.expect("the plan is of a task that is there");
+            settled.expect("the planned task exists");
         let failed = kind == SettleKind::Fail;
         if kind != SettleKind::Release {
             state.record_outcome(seq, error_before, failed.then_some(now.wall_time_ms));

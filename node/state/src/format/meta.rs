@@ -51,11 +51,11 @@ impl<'de> Deserialize<'de> for Meta {
             type Value = Meta;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("the head of a state")
+                f.write_str("state metadata")
             }
 
             fn visit_seq<A: SeqAccess<'de>>(self, mut parts: A) -> Result<Meta, A::Error> {
-                let missing = || de::Error::custom("a part is missing");
+                let missing = || de::Error::custom("missing field");
                 let first: StoredMeta = parts.next_element()?.ok_or_else(missing)?;
                 let since_2: StoredMetaSince2 = match first.2 {
                     ..2 => Default::default(),

@@ -115,7 +115,7 @@ impl<R: Keyed> Table<R> {
         match is_next && has_owner {
             true => Ok(()),
             false => Err(InvalidSnapshot(format!(
-                "{} {:?} is out of order, twice or without owner",
+                "{} row {:?} is out of order, duplicated or orphaned",
                 R::TABLE,
                 row.key()
             ))),

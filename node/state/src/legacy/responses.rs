@@ -54,7 +54,7 @@ impl LegacyTask {
             state: TaskState::ALL
                 .into_iter()
                 .find(is_it)
-                .expect("a row had the state"),
+                .expect("a valid task state"),
             attempts: take(&mut task.attempts),
             abandonments: take(&mut task.abandonments),
             created_ms: take(&mut task.created_ms),

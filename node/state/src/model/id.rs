@@ -82,11 +82,11 @@ impl TaskId {
         let bytes = text.len();
         if !(1..=TASK_ID_BYTES_MAX).contains(&bytes) {
             return Err(Malformed(format!(
-                "must be 1 to {TASK_ID_BYTES_MAX} bytes, and has {bytes}"
+                "must be 1 to {TASK_ID_BYTES_MAX} bytes, got {bytes}"
             )));
         }
         if text.chars().any(char::is_control) {
-            return Err(Malformed("must have no control characters".into()));
+            return Err(Malformed("must not contain control characters".into()));
         }
         Ok(TaskId::unchecked(text))
     }
@@ -168,7 +168,7 @@ impl Key {
         // The store has no such record, and keeps these keys free for a later feature level.
         if text.starts_with('$') {
             return Err(Malformed(
-                "must not start with '$': such keys belong to the store".into(),
+                "must not start with '$', which is reserved".into(),
             ));
         }
         Ok(Key(text.into()))

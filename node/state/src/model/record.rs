@@ -87,7 +87,7 @@ impl RecordRow {
     }
 
     pub fn key(&self) -> &str {
-        std::str::from_utf8(self.key_bytes()).expect("the row was made with a text")
+        std::str::from_utf8(self.key_bytes()).expect("keys are UTF-8")
     }
 
     pub fn key_bytes(&self) -> &[u8] {

@@ -11,61 +11,60 @@ use crate::model::task::TaskState;
 /// Why apply said no. Nothing changed. The sentences are for people, and no part of the state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Rejection {
-    #[error("another task has the id {id}")]
+    #[error("a different task with id {id} already exists")]
     Duplicate { id: TaskId },
-    #[error("there is no task {id}")]
+    #[error("task {id} not found")]
     TaskNotFound { id: TaskId },
     /// Another lease holds the task, or it is settled otherwise.
-    #[error("this lease token does not hold task {id}")]
+    #[error("lease on task {id} lost: the lease token is not current")]
     LeaseLost { id: TaskId },
     /// The id is a UUIDv7.
-    #[error("id {id} was made so long ago that a finished task of that id may be compacted")]
+    #[error("id {id} is too old to deduplicate: a finished task with this id may already have been deleted")]
     IdTooOld { id: TaskId },
     /// The store is at a bound. Up to feature level 4.
-    #[error("over the bound: {bound}")]
+    #[error("limit exceeded: {bound}")]
     Full { bound: String },
     #[error(
-        "this starts at feature level {level}, which the store reaches once all its members run a version that knows it"
+        "this requires feature level {level}, which is enabled once all members run a version that supports it"
     )]
     FeatureNotActive { level: u32 },
-    #[error("task {id} was created before, and was {}; the call Run starts it from_start", .state.to_string().to_lowercase())]
+    #[error("task {id} already exists and was {}; use Run to retry it", .state.to_string().to_lowercase())]
     AlreadyEnded { id: TaskId, state: TaskState },
     /// The task state_now where this cannot be done to it.
     #[error("task {id} is {state}")]
     WrongState { id: TaskId, state: TaskState },
-    #[error("the payload of task {id} is no longer there; create the task under a new id")]
+    #[error("the payload of task {id} is no longer retained; create the task with a new id")]
     PayloadGone { id: TaskId },
     /// Another lease holds the record, or none.
-    #[error("this lease token does not hold record {key}")]
+    #[error("lease on record {key} lost: the lease token is not current")]
     RecordLeaseLost { key: Key },
-    #[error("record {key} and what is added make no decimal number of 64 bits")]
+    #[error("record {key} is not a decimal integer, or the sum overflows 64 bits")]
     NotANumber { key: Key },
     /// Another write of the last minutes.
-    #[error("another write had the request id {request_id}; take a new one")]
+    #[error("request id {request_id} was already used for a different write; use a new one")]
     RequestIdReused { request_id: String },
     /// The write contradicts itself; `why` names the effects and what they share. Up to feature level 4.
     #[error("{why}")]
     Contradiction { why: String },
     /// Too much happened lately, and it has to become older first. Up to feature level 4.
-    #[error("over the bound: {bound}")]
+    #[error("limit exceeded: {bound}")]
     Quota { bound: String },
     #[error(
-        "task {id} does not wait for others; a parent is created in the same call as its first child, before it"
+        "task {id} is not waiting for children; create a parent in the same call as its first child, ahead of it"
     )]
     ParentStarted { id: TaskId },
     // From feature level 5 on, in place of `Full`, `Quota` and `Contradiction`:
-    #[error("over the bound: {most} {}", .limit.unit())]
+    #[error("limit exceeded: {most} {}", .limit.unit())]
     AtLimit { limit: LimitKind, most: u64 },
-    #[error("an effect before it names {what}, too")]
+    #[error("an earlier effect already changes {what}")]
     ChangedTwice { what: Changed },
     #[error(
-        "queue {queue} has {tasks} tasks that are not finished. To delete the queue takes with_tasks, and its order \
-         changes once they are finished"
+        "queue {queue} has {tasks} unfinished tasks; deleting it requires with_tasks, and ordered can only change once they finish"
     )]
     QueueInUse { queue: Name, tasks: u64 },
-    #[error("there is no schedule {name}")]
+    #[error("schedule {name} not found")]
     ScheduleNotFound { name: Name },
-    #[error("{} lacks the right {} on {}", .0.caller, .0.right, .0.scope)]
+    #[error("{} lacks the {} permission on {}", .0.caller, .0.right, .0.scope)]
     NotAllowed(Box<Denial>),
     // From feature level 6 on:
     #[error("queue {queue} is full: its {setting} is {limit}")]

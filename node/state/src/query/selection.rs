@@ -96,7 +96,7 @@ impl<'de> Visitor<'de> for Tagged {
     type Value = Criterion;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a criterion for tasks")
+        f.write_str("a task filter criterion")
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut parts: A) -> Result<Criterion, A::Error> {
@@ -104,7 +104,7 @@ impl<'de> Visitor<'de> for Tagged {
             Some(LABEL) => parts.next_element()?.map(Criterion::Label),
             tag => tag.and_then(|tag| Some(Criterion::State(*TaskState::ALL.get(tag as usize)?))),
         };
-        criterion.ok_or_else(|| de::Error::custom("an unknown criterion for tasks"))
+        criterion.ok_or_else(|| de::Error::custom("unknown task filter criterion"))
     }
 }
 

@@ -36,7 +36,7 @@ impl State {
     pub(crate) fn view(&self, row: &TaskRow, with_result: bool) -> TaskView {
         let (namespace, queue) = self
             .queue_names(row.queue)
-            .expect("a row's queue is made before it and stays");
+            .expect("a queue outlives its tasks");
         let (seq, history) = (row.seq, row.history());
         // Failed attempts are counted; one that runs or has succeeded is the last.
         let has_last = matches!(row.state(), TaskState::Running | TaskState::Completed);

@@ -78,7 +78,7 @@ impl Loader {
             || self.state.index.namespace(&name).is_some()
         {
             return Err(InvalidSnapshot(format!(
-                "namespace {id} {name} is out of order or twice"
+                "namespace {id} {name} is out of order or duplicated"
             )));
         }
         self.state.index.add_namespace(id, name.clone());
@@ -92,7 +92,7 @@ impl Loader {
         let known = tables.namespaces.contains_key(&row.namespace);
         if !is_next || !known || index.queue(row.namespace, &row.name).is_some() {
             return Err(InvalidSnapshot(format!(
-                "queue {} {} is out of order, twice or without namespace",
+                "queue {} {} is out of order, duplicated or in an unknown namespace",
                 row.id, row.name
             )));
         }
@@ -108,7 +108,7 @@ impl Loader {
         let (last, last_ms) = last.map_or_else(Default::default, |row| (row.seq, row.created_ms));
         let Some(queue) = index.queues.get_mut(row.queue.0 as usize) else {
             return Err(InvalidSnapshot(format!(
-                "task {} names queue {}, which is not there",
+                "task {} refers to unknown queue {}",
                 row.seq, row.queue
             )));
         };
@@ -120,7 +120,7 @@ impl Loader {
             || index.task(&tables.tasks, namespace, &row.id).is_some()
         {
             return Err(InvalidSnapshot(format!(
-                "task {} {} is out of order or twice",
+                "task {} {} is out of order or duplicated",
                 row.seq, row.id
             )));
         }
@@ -131,7 +131,7 @@ impl Loader {
     fn record(&mut self, row: RecordRow) -> Result<(), InvalidSnapshot> {
         if !self.state.is_known(row.namespace, row.revision) || self.state.has_row(&row) {
             return Err(InvalidSnapshot(format!(
-                "record {} is of no namespace, of a later revision or twice",
+                "record {} is duplicated, or has an unknown namespace or a future revision",
                 row.key()
             )));
         }
@@ -143,7 +143,7 @@ impl Loader {
         let compacted = &self.state.tables.records.compacted;
         if !self.state.is_known(namespace, revision) || compacted.contains_key(&namespace) {
             return Err(InvalidSnapshot(format!(
-                "the tombstones of namespace {namespace} end at a later revision or twice"
+                "the compacted revision of namespace {namespace} is duplicated or in the future"
             )));
         }
         self.state.set_compacted(namespace, revision);
@@ -168,7 +168,7 @@ impl Loader {
         let tables = &self.state.tables;
         if !tables.queues.contains_key(&queue) || tables.rules.contains_key(&queue) {
             return Err(InvalidSnapshot(format!(
-                "the rules of queue {queue} are there twice or without queue"
+                "the settings of queue {queue} are duplicated or orphaned"
             )));
         }
         self.state.set_settings(row);
@@ -179,7 +179,7 @@ impl Loader {
         match self.state.tables.access.replace(Arc::new(row)) {
             None => Ok(()),
             Some(_) => Err(InvalidSnapshot(
-                "the rules of access are there twice".into(),
+                "the access rules are duplicated".into(),
             )),
         }
     }
@@ -197,7 +197,7 @@ impl Loader {
         let found = self.state.hash();
         if found != hash {
             return Err(InvalidSnapshot(format!(
-                "the rows hash to {found:032x} and were written as {hash:032x}"
+                "state hash mismatch: computed {found:032x}, expected {hash:032x}"
             )));
         }
         for queue in 0..self.state.index.queues.len() as u32 {

@@ -149,7 +149,7 @@ fn an_attempt_that_takes_too_long_has_failed_however_often_it_is_extended() {
         (task.state, task.attempts, task.abandonments),
         (TaskState::Retryable, 1, 0)
     );
-    assert_eq!(task.error, "the attempt took too long");
+    assert_eq!(task.error, "the attempt timed out");
     let id = id("a");
     assert_eq!(
         world.extend("a", token, 0),
@@ -182,7 +182,7 @@ fn a_task_that_nobody_has_started_in_time_is_discarded_by_the_claim_that_finds_i
     let late = world.get("late").unwrap();
     assert_eq!(
         (late.state, &*late.error),
-        (TaskState::Discarded, "not started in time")
+        (TaskState::Discarded, "expired before it started")
     );
     // A task that was started in time may be tried again later.
     world.pass(40_000);

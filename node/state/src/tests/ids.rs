@@ -62,7 +62,7 @@ fn a_task_id_is_any_text_of_a_line_and_bounded_in_bytes() {
     );
     assert_eq!(refused(""), "must be 1 to 128 bytes, and has 0");
     for text in ["a\nb", "\0", "\u{7f}", "\u{85}"] {
-        assert_eq!(refused(text), "must have no control characters");
+        assert_eq!(refused(text), "must not contain control characters");
     }
 }
 

@@ -40,7 +40,7 @@ macro_rules! effects {
                         <$fields>::read(at, message).map(Effect::$name)
                     })?)*
                     // Effects on tasks are checked like the calls on tasks.
-                    Asked::Create(_) | Asked::Settle(_) => Err(at.invalid("", "must be on a record")),
+                    Asked::Create(_) | Asked::Settle(_) => Err(at.invalid("", "must be an effect on a record")),
                 }
             }
         }

@@ -29,7 +29,7 @@ pub fn parse_access(access: &v1::Access) -> Parsed<AccessRow> {
         .as_ref()
         .is_some_and(|issuer| issuer.keys.len() > ISSUER_KEYS_BYTES_MAX)
     {
-        let bound = format!("must have at most {ISSUER_KEYS_BYTES_MAX} bytes");
+        let bound = format!("must be at most {ISSUER_KEYS_BYTES_MAX} bytes");
         return invalid("issuer.keys", bound);
     }
     Ok(AccessRow {
@@ -50,7 +50,7 @@ fn parse_rule(at: &str, rule: &v1::AccessRule) -> Parsed<AccessRule> {
         }
     }
     let namespaces = parse_each(at, "namespaces", &rule.namespaces, |text| Name::parse(text))?;
-    let default = || vec![Name::parse("default").expect("a good name")];
+    let default = || vec![Name::parse("default").expect("a valid name")];
     Ok(AccessRule {
         to: parse_each(at, "to", &rule.to, caller)?,
         may: parse_each(at, "may", &rule.may, |word| {
@@ -112,12 +112,12 @@ fn caller(caller: &v1::AccessCaller) -> Parsed<Caller> {
     let given = [service_account, token, certificate];
     if given.into_iter().filter(|name| !name.is_empty()).count() != 1 {
         return Err(Malformed(
-            "must have one of serviceAccount, token and certificate".into(),
+            "must have exactly one of serviceAccount, token and certificate".into(),
         ));
     }
     if service_account.is_empty() != namespace.is_empty() {
         return Err(Malformed(
-            "must have a namespace for a serviceAccount, and for nothing else".into(),
+            "must have a namespace if and only if it has a serviceAccount".into(),
         ));
     }
     Ok(if !service_account.is_empty() {

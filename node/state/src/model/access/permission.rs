@@ -42,30 +42,30 @@ impl Permission {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize, Deserialize)]
 pub enum Caller {
     /// A pod of Kubernetes, by its account.
-    #[display("the service account {name} of {namespace}")]
+    #[display("service account {namespace}/{name}")]
     ServiceAccount { namespace: String, name: String },
     /// The name of a token in the Secret.
-    #[display("the token {_0}")]
+    #[display("token {_0}")]
     Token(String),
     /// The common name in a client's certificate.
-    #[display("the certificate {_0}")]
+    #[display("certificate {_0}")]
     Certificate(String),
 }
 
 /// The queues or records that a request touches.
 #[derive(Debug, Clone, PartialEq, Eq, Display, Serialize, Deserialize)]
 pub enum Scope {
-    #[display("queue {_1} of namespace {_0}")]
+    #[display("queue {_1} in namespace {_0}")]
     Queue(Name, Name),
-    #[display("record {_1} of namespace {_0}")]
+    #[display("record {_1} in namespace {_0}")]
     Record(Name, Key),
     /// Queues or records whose names begin so. An absent namespace state_now for all of them.
-    #[display("queues {_1}* of {}", _0.as_ref().map_or("any namespace".into(), |name| format!("namespace {name}")))]
+    #[display("queues {_1}* in {}", _0.as_ref().map_or("any namespace".into(), |name| format!("namespace {name}")))]
     Queues(Option<Name>, String),
-    #[display("records {_1}* of namespace {_0}")]
+    #[display("records {_1}* in namespace {_0}")]
     Records(Name, String),
     /// The store itself, such as its members. Each rule with the right will do.
-    #[display("anything in the store")]
+    #[display("any resource")]
     Store,
 }
 

@@ -22,8 +22,8 @@ pub(crate) fn leases_ran_out(level: u32, leases: u32) -> String {
 
 pub(crate) fn message(error: &str) -> String {
     match error {
-        EXPIRED => "not started in time".into(),
-        TIMED_OUT => "the attempt took too long".into(),
+        EXPIRED => "expired before it started".into(),
+        TIMED_OUT => "the attempt timed out".into(),
         error => match error.strip_prefix(LEASES_RAN_OUT) {
             Some(leases) => format!("abandoned: {leases} leases ran out"),
             None => error.into(),

@@ -118,7 +118,7 @@ impl Serialize for Creation {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         match &self.message {
             Some(message) => (self.task.payload_hash, message).serialize(to),
-            None => Err(ser::Error::custom("a task of level 5 needs its message")),
+            None => Err(ser::Error::custom("a task at feature level 5 requires its protobuf message")),
         }
     }
 }
