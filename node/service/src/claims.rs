@@ -1,27 +1,26 @@
-//! Claims that wait for tasks. An idle long poll writes nothing to the log: its claim is parked in memory,
-//! and proposed only when one of its queues has an available task.
+//! Long-polling claims. An idle claim writes nothing to the log: it is parked in memory, and proposed only when one of
+//! its queues has an available task.
 //!
 //! ```text
-//! claim ─▶ parked ──available──▶ in flight ──tasks──▶ answered
+//! claim ─▶ parked ──available──▶ in flight ──tasks──▶ response
 //!            ▲                      │ empty, time left      │ caller gone
 //!            └──────────────────────┘                       └─▶ release proposed
 //! ```
 //!
-//! A create tells which queues are about to get tasks. Claims that wait for them are proposed right behind it, so that
-//! one entry creates the task and gives it away. A claim that lands before the create, or behind one that was refused,
+//! A proposed create announces the tasks that it will add. Claims waiting for them are proposed right after it, so that
+//! a single entry both creates and leases a task. A claim that is applied before the create, or after a rejected one,
 //! is parked again.
 //!
-//! One task owns all waiters. A queue's available tasks are promised to claims in flight, so that a thousand
-//! waiters for one new task cost one entry. When this member stops leading, it answers all waiters at once.
+//! One dispatcher task owns all waiters. It reserves available tasks for the claims in flight, so a thousand waiters
+//! for one new task cost one entry. When this member loses leadership, all waiters fail at once.
 //!
-//! Tasks travel to their caller in a `Granted`. If it is dropped on the way, the tasks are released, unless another
-//! call with the same claim id delivers them. An answer that gets lost between two members after the leader has sent
-//! it is not noticed, and its leases expire.
+//! Claimed tasks are handed over in a `Grant`. Dropping it releases them, unless another call with the same claim id
+//! delivers them. If a response is lost after the leader has sent it, its leases simply expire.
 
-mod coming;
-mod granted;
+mod expected;
+mod grant;
 mod parked;
-mod promises;
+mod reservations;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -33,132 +32,131 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use tokio::sync::{mpsc, oneshot};
 
-pub use self::granted::Granted;
-use self::granted::{Call, Calls, ClaimKey};
+pub use self::grant::Grant;
+use self::grant::{Call, Calls, ClaimKey};
 use self::parked::Parked;
-use self::promises::{Promise, Promises};
-use super::proposer::{Proposer, overloaded};
-use super::request::Error;
-use super::{Miss, writes};
+use self::reservations::{Reservation, Reservations};
+use crate::AttemptError;
+use crate::handlers::writes;
+use crate::proposer::{Proposer, overloaded};
+use crate::request::Error;
 use limits::WAITERS_MAX;
 use raft::consensus::{Consensus, Role};
 use state::commands::{Claim, Claimed, Command, Outcome};
 use state::model::Name;
 use storage::store::Store;
 
-/// How often waiters whose callers are gone are removed, and queues trusted again whose expected tasks did not come.
-const SWEEP_EVERY: Duration = Duration::from_secs(1);
+/// How often disconnected waiters are removed and mispredicted queues are reset.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
-type Answer = Result<Granted, Miss>;
+type ClaimResult = Result<Grant, AttemptError>;
 type QueueKey = (Name, Name);
 
-/// A claim that waits for its answer.
 struct Waiter {
     claim: Claim,
     deadline: Instant,
-    reply: oneshot::Sender<Answer>,
+    reply: oneshot::Sender<ClaimResult>,
     call: Call,
 }
 
-/// Accepts claims for the task that owns all waiters.
+/// The handle of the dispatcher task.
 #[derive(Clone)]
 pub struct Claims {
-    door: mpsc::Sender<Waiter>,
-    coming: mpsc::Sender<(QueueKey, u64)>,
+    waiters: mpsc::Sender<Waiter>,
+    expected: mpsc::Sender<(QueueKey, u64)>,
     parked: Arc<AtomicU64>,
     calls: Arc<Calls>,
 }
 
 impl Claims {
     pub fn start(consensus: Consensus, state: Arc<Store>, proposer: Proposer) -> Claims {
-        let (door, arriving) = mpsc::channel(WAITERS_MAX);
-        let (coming, expected) = mpsc::channel(WAITERS_MAX);
+        let (waiters, incoming) = mpsc::channel(WAITERS_MAX);
+        let (expected, expected_rx) = mpsc::channel(WAITERS_MAX);
         let calls = Arc::new(Calls::new(proposer.clone()));
-        let room = Room {
+        let dispatcher = Dispatcher {
             consensus,
             state,
             proposer,
             parked: Parked::default(),
-            promises: Promises::default(),
+            reservations: Reservations::default(),
             in_flight: FuturesUnordered::new(),
             proposed: HashMap::new(),
             next_id: 0,
             parked_count: Arc::default(),
         };
-        let parked = room.parked_count.clone();
-        tokio::spawn(room.run(arriving, expected));
+        let parked = dispatcher.parked_count.clone();
+        tokio::spawn(dispatcher.run(incoming, expected_rx));
         Claims {
-            door,
-            coming,
+            waiters,
+            expected,
             parked,
             calls,
         }
     }
 
-    /// Returns the number of claims that are parked now.
     pub fn parked(&self) -> u64 {
         self.parked.load(Ordering::Relaxed)
     }
 
-    /// Tells waiting claims of the tasks that a command will create. The command was just proposed.
+    /// Announces the tasks of a command that was just proposed to the claims waiting for them.
     pub(super) fn expect(&self, command: &Command) {
         if self.parked() == 0 {
             return;
         }
-        for tasks in coming::brought_by(command) {
-            // If the channel is full, the claims are proposed once the tasks are there.
-            let _ = self.coming.try_send(tasks);
+        for tasks in expected::created_by(command) {
+            // If the channel is full, the claims are proposed once the tasks exist.
+            let _ = self.expected.try_send(tasks);
         }
     }
 
-    /// Accepts a claim that waits until `deadline` at most. Fails if too many claims wait.
+    /// Submits a claim that waits until `deadline` at most. Fails if too many claims are waiting.
     pub(super) fn enter(
         &self,
         claim: Claim,
         deadline: Instant,
-    ) -> Result<oneshot::Receiver<Answer>, Error> {
-        let place = self.door.try_reserve().map_err(|_| room_full())?;
-        let (reply, answer) = oneshot::channel();
+    ) -> Result<oneshot::Receiver<ClaimResult>, Error> {
+        let permit = self.waiters.try_reserve().map_err(|_| too_many_waiters())?;
+        let (reply, result) = oneshot::channel();
         let call = self.calls.begin(&claim);
-        place.send(Waiter {
+        permit.send(Waiter {
             claim,
             deadline,
             reply,
             call,
         });
-        Ok(answer)
+        Ok(result)
     }
 }
 
-fn room_full() -> Error {
+fn too_many_waiters() -> Error {
     overloaded(WAITERS_MAX, "waiting claims")
 }
 
 impl Waiter {
-    fn answer(self, tasks: Vec<Claimed>, committed: bool) {
-        // If the caller is gone, the answer is dropped here, which releases the tasks.
-        let granted = Granted::new(tasks, committed, self.call);
-        let _ = self.reply.send(Ok(granted));
+    fn respond(self, tasks: Vec<Claimed>, committed: bool) {
+        // If the caller has disconnected, the grant is dropped here, which releases the tasks.
+        let grant = Grant::new(tasks, committed, self.call);
+        let _ = self.reply.send(Ok(grant));
     }
 
-    fn turn_away(self, miss: Miss) {
-        let _ = self.reply.send(Err(miss));
+    fn reject(self, failure: AttemptError) {
+        let _ = self.reply.send(Err(failure));
     }
 }
 
 struct InFlight {
     id: u64,
     waiter: Waiter,
-    promise: Option<Promise>,
-    outcome: Result<Outcome, Miss>,
+    reservation: Option<Reservation>,
+    outcome: Result<Outcome, AttemptError>,
 }
 
-struct Room {
+struct Dispatcher {
     consensus: Consensus,
     state: Arc<Store>,
     proposer: Proposer,
     parked: Parked,
-    promises: Promises,
+    reservations: Reservations,
     in_flight: FuturesUnordered<BoxFuture<'static, InFlight>>,
     /// The number of entries in flight for each claim id.
     proposed: HashMap<ClaimKey, u32>,
@@ -166,44 +164,44 @@ struct Room {
     parked_count: Arc<AtomicU64>,
 }
 
-impl Room {
+impl Dispatcher {
     async fn run(
         mut self,
-        mut arriving: mpsc::Receiver<Waiter>,
+        mut incoming: mpsc::Receiver<Waiter>,
         mut expected: mpsc::Receiver<(QueueKey, u64)>,
     ) {
         let mut role = self.consensus.watch_role();
         let state = self.state.clone();
-        let mut sweep = tokio::time::interval(SWEEP_EVERY);
+        let mut sweep = tokio::time::interval(SWEEP_INTERVAL);
         loop {
             let next_deadline = self.parked.next_deadline();
             tokio::select! {
-                waiter = arriving.recv() => {
+                waiter = incoming.recv() => {
                     let Some(waiter) = waiter else { return };
                     self.admit(waiter);
-                    while let Ok(waiter) = arriving.try_recv() {
+                    while let Ok(waiter) = incoming.try_recv() {
                         self.admit(waiter);
                     }
                 }
                 Some((queue, tasks)) = expected.recv() => self.send_early(&queue, tasks),
                 Some(done) = self.in_flight.next(), if !self.in_flight.is_empty() => {
-                    self.land(done);
-                    // The claims of one entry are answered together.
+                    self.complete(done);
+                    // Complete all claims of the same entry together.
                     while let Some(Some(done)) = self.in_flight.next().now_or_never() {
-                        self.land(done);
+                        self.complete(done);
                     }
                 }
-                gained = state.next_gained() => self.dispatch(gained),
+                ready = state.next_gained() => self.dispatch(ready),
                 changed = role.changed() => {
                     if changed.is_err() { return }
-                    if !self.leads() {
-                        self.turn_all_away();
+                    if !self.is_leader() {
+                        self.reject_all();
                     }
                 }
-                _ = sleep_until(next_deadline), if next_deadline.is_some() => self.answer_late(),
+                _ = sleep_until(next_deadline), if next_deadline.is_some() => self.expire_waiters(),
                 _ = sweep.tick() => {
                     self.parked.sweep();
-                    self.promises.trust_again();
+                    self.reservations.reset_predictions();
                 }
             }
             self.parked_count
@@ -211,11 +209,10 @@ impl Room {
         }
     }
 
-    /// Gives a repeated claim the tasks that it already holds. A new claim takes available tasks or is
-    /// parked.
+    /// A retried claim gets the tasks that it already holds. A new claim takes available tasks or is parked.
     fn admit(&mut self, waiter: Waiter) {
-        if !self.leads() {
-            return waiter.turn_away(Miss::NotHere);
+        if !self.is_leader() {
+            return waiter.reject(AttemptError::NotLeader);
         }
         let id = self.next_id;
         self.next_id += 1;
@@ -223,47 +220,47 @@ impl Room {
         let held = self
             .state
             .read(|state| state.holds_claim(&claim.namespace, &claim.claim_id));
-        // The log keeps the order, so this claim gets the same tasks as the one before it.
+        // The log preserves order, so this claim gets the same tasks as the earlier one.
         if held || self.proposed.contains_key(waiter.call.claim()) {
-            self.launch(id, waiter, None);
+            self.propose(id, waiter, None);
             return;
         }
         self.send_or_park(id, waiter);
     }
 
-    /// Proposes a claim if one of its queues has a task for it. Otherwise the claim waits for one, if it may.
+    /// Proposes a claim if one of its queues has an unreserved task. Otherwise parks it until its deadline.
     fn send_or_park(&mut self, id: u64, waiter: Waiter) {
         let claim = &waiter.claim;
         let ready = claim.queues.iter().find_map(|queue| {
             let key = (claim.namespace.clone(), queue.clone());
-            let tasks = self.unpromised(&key);
+            let tasks = self.unreserved(&key);
             (tasks > 0).then_some((tasks, key))
         });
         if let Some((tasks, queue)) = ready {
             self.send(id, waiter, queue, (tasks, false));
         } else if waiter.deadline <= Instant::now() {
-            waiter.answer(Vec::new(), false);
+            waiter.respond(Vec::new(), false);
         } else if self.parked.count() >= WAITERS_MAX {
-            waiter.turn_away(Miss::Final(room_full()));
+            waiter.reject(AttemptError::Final(too_many_waiters()));
         } else {
             self.parked.insert(id, waiter);
         }
     }
 
-    fn leads(&self) -> bool {
+    fn is_leader(&self) -> bool {
         matches!(self.consensus.role(), Role::Leads { .. })
     }
 
-    /// Returns how many available tasks of a queue are not promised to claims in flight.
-    fn unpromised(&self, key: &QueueKey) -> u64 {
+    /// The number of available tasks in a queue that are not reserved for claims in flight.
+    fn unreserved(&self, key: &QueueKey) -> u64 {
         let available = self.state.read(|state| state.available(&key.0, &key.1));
-        self.promises.left(key, available)
+        self.reservations.left(key, available)
     }
 
-    /// Proposes the claims that have waited longest for these queues, as far as there are tasks for them.
+    /// Proposes the oldest waiting claims of these queues while unreserved tasks remain.
     fn dispatch(&mut self, queues: impl IntoIterator<Item = QueueKey>) {
         for key in queues {
-            while let tasks @ 1.. = self.unpromised(&key)
+            while let tasks @ 1.. = self.unreserved(&key)
                 && let Some((id, waiter)) = self.parked.take_first(&key)
             {
                 self.send(id, waiter, key.clone(), (tasks, false));
@@ -271,18 +268,18 @@ impl Room {
         }
     }
 
-    /// Proposes the claims that have waited longest for a queue behind a command that will create tasks in it.
+    /// Proposes the oldest waiting claims of a queue right after a command that will create tasks in it.
     fn send_early(&mut self, queue: &QueueKey, mut tasks: u64) {
         while tasks > 0
-            && self.promises.may_be_early(queue)
+            && self.reservations.may_reserve_early(queue)
             && let Some((id, waiter)) = self.parked.take_first(queue)
         {
             tasks -= self.send(id, waiter, queue.clone(), (tasks, true));
         }
     }
 
-    /// Proposes a claim for a queue with this number of tasks, which may still be on their way. Returns how many are promised
-    /// to it.
+    /// Proposes a claim on a queue with `tasks` tasks, which do not exist yet if `is_early`. Returns how many it
+    /// reserves.
     fn send(
         &mut self,
         id: u64,
@@ -294,93 +291,96 @@ impl Room {
             return 0;
         }
         if waiter.call.is_obsolete() {
-            waiter.answer(Vec::new(), false);
+            waiter.respond(Vec::new(), false);
             return 0;
         }
         let tasks = tasks.min(u64::from(waiter.claim.tasks_max));
-        let promise = self.promises.make(queue, tasks, is_early);
-        self.launch(id, waiter, Some(promise));
+        let reservation = self.reservations.reserve(queue, tasks, is_early);
+        self.propose(id, waiter, Some(reservation));
         tasks
     }
 
-    /// Proposes the parked claims with the same id as a call that got tasks. They get the same ones.
-    fn launch_others(&mut self, call: &Call) {
+    /// Proposes the parked claims that share their id with a call that got tasks. They get the same tasks.
+    fn propose_duplicates(&mut self, call: &Call) {
         if call.is_only() {
             return;
         }
         for (id, waiter) in self.parked.take_same(call.claim()) {
-            self.launch(id, waiter, None);
+            self.propose(id, waiter, None);
         }
     }
 
-    fn launch(&mut self, id: u64, waiter: Waiter, promise: Option<Promise>) {
+    fn propose(&mut self, id: u64, waiter: Waiter, reservation: Option<Reservation>) {
         let proposed = self.proposer.propose(Command::Claim(waiter.claim.clone()));
         let claim = waiter.call.claim().clone();
         *self.proposed.entry(claim).or_default() += 1;
         let flight = Box::pin(async move {
             let outcome = match proposed {
-                Ok(outcome) => writes::answer(outcome.await),
-                Err(error) => Err(Miss::Final(error)),
+                Ok(outcome) => writes::flatten(outcome.await),
+                Err(error) => Err(AttemptError::Final(error)),
             };
             InFlight {
                 id,
                 waiter,
-                promise,
+                reservation,
                 outcome,
             }
         });
         self.in_flight.push(flight);
     }
 
-    /// Answers a claim whose entry is applied, and lets others have what it did not take.
-    fn land(&mut self, done: InFlight) {
-        let queue = done.promise.as_ref().map(|promise| promise.queue.clone());
-        self.settle_flight(done);
+    /// Handles an applied claim, and offers the tasks that it did not take to other waiters.
+    fn complete(&mut self, done: InFlight) {
+        let queue = done
+            .reservation
+            .as_ref()
+            .map(|reservation| reservation.queue.clone());
+        self.respond_or_park(done);
         self.dispatch(queue);
     }
 
-    fn settle_flight(&mut self, done: InFlight) {
+    fn respond_or_park(&mut self, done: InFlight) {
         if let Some(proposed) = self.proposed.get_mut(done.waiter.call.claim()) {
             *proposed -= 1;
             if *proposed == 0 {
                 self.proposed.remove(done.waiter.call.claim());
             }
         }
-        if let Some(promise) = done.promise {
+        if let Some(reservation) = done.reservation {
             let got_none = matches!(&done.outcome, Ok(Outcome::Claimed(tasks)) if tasks.is_empty());
-            self.promises.end(promise, got_none);
+            self.reservations.end(reservation, got_none);
         }
         match done.outcome {
             Ok(Outcome::Claimed(tasks)) => {
                 if !tasks.is_empty() {
-                    self.launch_others(&done.waiter.call);
+                    self.propose_duplicates(&done.waiter.call);
                 }
                 let may_wait = tasks.is_empty() && done.waiter.deadline > Instant::now();
-                match may_wait && self.leads() {
-                    // Another queue of the claim may have got a task meanwhile.
+                match may_wait && self.is_leader() {
+                    // Another of the claim's queues may have received a task in the meantime.
                     true => self.send_or_park(done.id, done.waiter),
-                    false if may_wait => done.waiter.turn_away(Miss::NotHere),
-                    false => done.waiter.answer(tasks, true),
+                    false if may_wait => done.waiter.reject(AttemptError::NotLeader),
+                    false => done.waiter.respond(tasks, true),
                 }
             }
             Ok(other) => {
                 let reason = format!("unexpected outcome of a claim: {other:?}");
-                done.waiter.turn_away(Miss::Unknown(reason));
+                done.waiter.reject(AttemptError::Unknown(reason));
             }
-            Err(miss) => done.waiter.turn_away(miss),
+            Err(failure) => done.waiter.reject(failure),
         }
     }
 
-    fn answer_late(&mut self) {
+    fn expire_waiters(&mut self) {
         let now = Instant::now();
-        while let Some(waiter) = self.parked.take_late(now) {
-            waiter.answer(Vec::new(), false);
+        while let Some(waiter) = self.parked.take_expired(now) {
+            waiter.respond(Vec::new(), false);
         }
     }
 
-    fn turn_all_away(&mut self) {
+    fn reject_all(&mut self) {
         for waiter in self.parked.take_all() {
-            waiter.turn_away(Miss::NotHere);
+            waiter.reject(AttemptError::NotLeader);
         }
     }
 }

@@ -1,17 +1,15 @@
-//! The two clocks that entries are stamped with. Only the stamps in entries reach the state.
+//! The two clocks that timestamp log entries. The state sees no other time.
 //!
-//! `lease_time` is the monotonic time for which leaders have led, summed over all of them. It is sampled
-//! every 250 ms and whenever it is read, and each sample adds a second at most. So a paused process counts
-//! for a second at most. Time without a leader, or with one that no quorum hears, does not count, because
-//! nobody could settle a task.
+//! `lease_time` is monotonic time that only advances while there is a leader. It is sampled every 250 ms and on every
+//! read, and each sample adds at most one second, so a paused process cannot expire leases. It also stops while the
+//! leader has lost its quorum, because workers could not settle their tasks.
 //!
-//! `wall_time` is the system clock as far as this member trusts it. The member also watches the clock while
-//! it follows. A jump ahead of more than a minute is reported but not used, because it would end whatever has a
-//! time to live, for all members. A machine that was paused jumps, too, when its clock is set right. So the member
-//! believes a jump that lasts, once the clocks of most voters agree (`others`). From feature level 2 on `wall_time`
-//! goes back with a clock that is set right; before, it stands still until the clock has caught up.
+//! `wall_time` is the system clock, guarded against jumps; followers track it too. A forward jump of more than a minute
+//! is logged and ignored, because it would expire every TTL in the cluster. Such a jump is legitimate after a machine
+//! was suspended, so it is accepted if it persists and a quorum of voters agrees (see `quorum`). When the system clock
+//! is set back, `wall_time` follows it from feature level 2 on. At level 1 it waits for the clock to catch up.
 
-mod others;
+mod quorum;
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -24,21 +22,19 @@ use raft::transport::peers::Peers;
 use storage::store::Store;
 
 /// How often the clocks are sampled when nobody reads them.
-const SAMPLE_EVERY: Duration = Duration::from_millis(250);
-/// The most that one sample adds to the lease time.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
+/// The most lease time that one sample adds.
 const SAMPLE_MAX: Duration = Duration::from_secs(1);
-/// Time after which a leader that no quorum has heard serves nobody. With rare heartbeats, the longest
-/// election time-out is used instead.
+/// A leader is isolated after this long without a quorum, or after the maximum election timeout if that is longer.
 const QUORUM_SILENCE_MIN: Duration = Duration::from_secs(1);
-/// The system clock is not trusted if it jumps ahead by more than this.
-const STEP_MAX: Duration = Duration::from_secs(60);
-/// How long a jump has to last before the other voters are asked about it. In a store of one member nobody else can
-/// tell.
-const STEP_LASTS: Duration = Duration::from_secs(30);
-/// A clock that is set back by less is waited for, so that most entries have later times than those before.
-const STEP_BACK_MIN: Duration = Duration::from_secs(1);
+/// Larger forward jumps of the system clock are ignored.
+const JUMP_MAX: Duration = Duration::from_secs(60);
+/// How long a jump must persist before the other voters are asked to confirm it. A single member confirms it alone.
+const JUMP_CONFIRM_AFTER: Duration = Duration::from_secs(30);
+/// Smaller backward jumps are waited out, so that entry timestamps rarely decrease.
+const JUMP_BACK_MIN: Duration = Duration::from_secs(1);
 
-/// The clocks of a leader at one moment.
+/// The timestamps of one entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stamp {
     pub term: u64,
@@ -46,7 +42,7 @@ pub struct Stamp {
     pub wall_time_ms: u64,
 }
 
-/// A member's clocks. All clones share them.
+/// A shared handle to a member's clocks.
 #[derive(Clone)]
 pub struct Clock {
     clocks: Arc<Mutex<Clocks>>,
@@ -55,7 +51,7 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// Starts to sample the clocks, until the engine ends.
+    /// Samples the clocks until Raft shuts down.
     pub fn start(
         consensus: Consensus,
         state: Arc<Store>,
@@ -69,11 +65,11 @@ impl Clock {
             state,
         };
         tokio::spawn(clock.clone().run(metrics));
-        tokio::spawn(others::run(clock.clone(), peers));
+        tokio::spawn(quorum::run(clock.clone(), peers));
         clock
     }
 
-    /// Returns the stamp for an entry that is proposed now, or `None` while this member does not lead.
+    /// Returns the timestamps for an entry proposed now, or `None` if this member is not the leader.
     pub fn stamp(&self) -> Option<Stamp> {
         let term = match self.consensus.role() {
             Role::Leads { term } => Some(term),
@@ -90,26 +86,26 @@ impl Clock {
 
     async fn run(self, metrics: Arc<Metrics>) {
         let mut role = self.consensus.watch_role();
-        let mut sample = tokio::time::interval(SAMPLE_EVERY);
+        let mut sample = tokio::time::interval(SAMPLE_INTERVAL);
         sample.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let silence = QUORUM_SILENCE_MIN.max(self.consensus.election_timeout_max());
-        let mut told: Option<Step> = None;
+        let mut logged: Option<Jump> = None;
         loop {
             tokio::select! {
                 _ = sample.tick() => {}
                 changed = role.changed() => if changed.is_err() { return },
             }
-            let is_alone = self.consensus.is_left_by_quorum(silence);
-            self.lock().is_alone = is_alone;
+            let is_isolated = self.consensus.is_left_by_quorum(silence);
+            self.lock().is_isolated = is_isolated;
             self.stamp();
-            let refused = self.lock().refused;
-            if refused.map(|step| step.since) != told.map(|step| step.since) {
-                tell(refused);
-                told = refused;
+            let ignored_jump = self.lock().ignored_jump;
+            if ignored_jump.map(|jump| jump.since) != logged.map(|jump| jump.since) {
+                log_jump(ignored_jump);
+                logged = ignored_jump;
             }
-            let ahead = refused.map_or(Duration::ZERO, |step| step.ahead);
+            let ahead = ignored_jump.map_or(Duration::ZERO, |jump| jump.ahead);
             let ahead_ms = ahead.as_millis() as u64;
-            metrics.gauges.clock_step_refused_ms.set(ahead_ms);
+            metrics.gauges.clock_jump_ignored_ms.set(ahead_ms);
         }
     }
 
@@ -118,17 +114,17 @@ impl Clock {
     }
 }
 
-fn tell(refused: Option<Step>) {
-    match refused {
-        Some(step) => tracing::warn!(
-            ahead_seconds = step.ahead.as_secs(),
+fn log_jump(ignored_jump: Option<Jump>) {
+    match ignored_jump {
+        Some(jump) => tracing::warn!(
+            ahead_seconds = jump.ahead.as_secs(),
             "the system clock jumped forward; ignoring the jump until a quorum of voters agrees"
         ),
         None => tracing::info!("using the system clock again"),
     }
 }
 
-/// The clocks of the state.
+/// The clocks of the applied state.
 #[derive(Debug, Clone, Copy, Default)]
 struct Applied {
     lease_time_ms: u64,
@@ -136,58 +132,56 @@ struct Applied {
     may_go_back: bool,
 }
 
-/// One term in which this member leads.
+/// One term in which this member is the leader.
 #[derive(Debug)]
-struct Office {
+struct Leadership {
     term: u64,
     lease_base_ms: u64,
-    lasted: Duration,
+    elapsed: Duration,
 }
 
-/// A jump of the system clock that is not believed.
+/// A forward jump of the system clock that is being ignored.
 #[derive(Debug, Clone, Copy)]
-struct Step {
-    /// How far the system clock is ahead of the time that is used instead.
+struct Jump {
+    /// How far the system clock is ahead of the trusted time.
     ahead: Duration,
-    /// When the clock jumped, in time since the machine was started.
+    /// When the clock jumped, as time since boot.
     since: Duration,
 }
 
 #[derive(Debug)]
 struct Clocks {
-    /// Time since the machine was started.
+    /// Time since boot.
     sampled_at: Duration,
-    /// Time since 1970.
+    /// Time since the Unix epoch.
     wall: Duration,
-    /// The time that the system clock should show. It advances with monotonic time, even while `wall` waits for a
-    /// system clock that was set back.
+    /// What the system clock should read. It advances with monotonic time, even while `wall` waits for a system clock
+    /// that was set back.
     expected: Duration,
     /// `None` while the system clock is trusted.
-    refused: Option<Step>,
-    office: Option<Office>,
-    /// Whether no quorum hears this member. Its lease time then stands still.
-    is_alone: bool,
+    ignored_jump: Option<Jump>,
+    leadership: Option<Leadership>,
+    /// Whether this leader has lost its quorum, which pauses lease time.
+    is_isolated: bool,
 }
 
 impl Clocks {
-    /// Trusts the system clock as it is when the process starts. The times in the log are no measure for it: in a store
-    /// that was off, the last entry is old. While a leader writes, its clock and this one may differ, and nothing says
-    /// which of them is wrong. A member with the right clock that gave in to a late leader would be late itself once it
-    /// leads, the next one likewise, and no restart of a member would end that. The clocks of the others are the
-    /// measure, once they have answered.
+    /// Trusts the system clock at startup, until the other voters respond. The log is no reference: its last entry is
+    /// old after downtime, and if its timestamps differ from this clock, either could be wrong. A member that adopted a
+    /// slow leader's time would pass it on to every later leader, and no restart would fix that.
     fn new(now: Duration, system: SystemTime) -> Clocks {
-        let system = since_1970(system);
+        let system = since_epoch(system);
         Clocks {
             sampled_at: now,
             wall: system,
             expected: system,
-            refused: None,
-            office: None,
-            is_alone: false,
+            ignored_jump: None,
+            leadership: None,
+            is_isolated: false,
         }
     }
 
-    /// Advances the clocks. `term` is the term in which this member leads, if it does.
+    /// Advances the clocks. `term` is `Some` while this member is the leader.
     fn sample(
         &mut self,
         term: Option<u64>,
@@ -198,31 +192,31 @@ impl Clocks {
         let elapsed = now.saturating_sub(self.sampled_at);
         self.sampled_at = self.sampled_at.max(now);
         if term.is_none() {
-            // While this member follows, `wall` starts anew with each sample. So a clock that was ahead only
-            // when the process started has no effect later.
+            // A follower resets `wall` on every sample, so a clock that was only ahead at startup has no lasting
+            // effect.
             self.wall = Duration::ZERO;
         }
-        self.sample_wall(elapsed, applied, since_1970(system));
+        self.sample_wall(elapsed, applied, since_epoch(system));
         let Some(term) = term else {
-            self.office = None;
+            self.leadership = None;
             return None;
         };
-        let office = match &mut self.office {
-            Some(office) if office.term == term => {
-                if !self.is_alone {
-                    office.lasted += elapsed.min(SAMPLE_MAX);
+        let leadership = match &mut self.leadership {
+            Some(leadership) if leadership.term == term => {
+                if !self.is_isolated {
+                    leadership.elapsed += elapsed.min(SAMPLE_MAX);
                 }
-                office
+                leadership
             }
-            begun => begun.insert(Office {
+            begun => begun.insert(Leadership {
                 term,
                 lease_base_ms: applied.lease_time_ms,
-                lasted: Duration::ZERO,
+                elapsed: Duration::ZERO,
             }),
         };
         Some(Stamp {
             term,
-            lease_time_ms: office.lease_base_ms + office.lasted.as_millis() as u64,
+            lease_time_ms: leadership.lease_base_ms + leadership.elapsed.as_millis() as u64,
             wall_time_ms: self.wall.as_millis() as u64,
         })
     }
@@ -231,46 +225,45 @@ impl Clocks {
         let latest = Duration::from_millis(applied.wall_time_ms);
         self.expected = (self.expected + elapsed).max(latest);
         let ahead = system.saturating_sub(self.expected);
-        let believed = if ahead > STEP_MAX {
-            let is_same = |step: &Step| step.ahead.abs_diff(ahead) <= STEP_MAX;
-            let before = self.refused.filter(is_same);
-            let since = before.map_or(self.sampled_at, |step| step.since);
-            self.refused = Some(Step { ahead, since });
+        let trusted = if ahead > JUMP_MAX {
+            let is_same = |jump: &Jump| jump.ahead.abs_diff(ahead) <= JUMP_MAX;
+            let before = self.ignored_jump.filter(is_same);
+            let since = before.map_or(self.sampled_at, |jump| jump.since);
+            self.ignored_jump = Some(Jump { ahead, since });
             self.expected
         } else {
-            self.refused = None;
+            self.ignored_jump = None;
             self.expected = self.expected.max(system);
             system
         };
         let latest = latest.max(self.wall);
-        let is_set_back = applied.may_go_back && believed + STEP_BACK_MIN < latest;
+        let is_set_back = applied.may_go_back && trusted + JUMP_BACK_MIN < latest;
         self.wall = match is_set_back {
-            true => believed,
-            false => latest.max(believed),
+            true => trusted,
+            false => latest.max(trusted),
         };
     }
 
-    /// Returns whether the system clock has been ahead for `STEP_LASTS`, and so may be right.
-    fn is_in_doubt(&self) -> bool {
-        let lasts = |step: Step| self.sampled_at.saturating_sub(step.since) >= STEP_LASTS;
-        self.refused.is_some_and(lasts)
+    /// Whether a jump has persisted for `JUMP_CONFIRM_AFTER`, and so may be correct.
+    fn needs_confirmation(&self) -> bool {
+        let lasts = |jump: Jump| self.sampled_at.saturating_sub(jump.since) >= JUMP_CONFIRM_AFTER;
+        self.ignored_jump.is_some_and(lasts)
     }
 
-    /// Takes the time that the clocks of most voters show. This member's own is one of them.
+    /// Adopts the time that a quorum of voters agrees on, this member included.
     fn agree(&mut self, agreed: Duration, system: Duration) {
-        if system.abs_diff(agreed) <= STEP_MAX {
-            if self.is_in_doubt() {
+        if system.abs_diff(agreed) <= JUMP_MAX {
+            if self.needs_confirmation() {
                 self.expected = system;
             }
-        } else if self.expected > agreed + STEP_MAX {
+        } else if self.expected > agreed + JUMP_MAX {
             // The clock was ahead when the process started.
             self.expected = agreed;
         }
     }
 }
 
-/// Returns a monotonic time that also counts while the machine sleeps. So a system clock that is right after
-/// a sleep has not jumped.
+/// Monotonic time that includes suspend, so that a correct system clock does not appear to jump on resume.
 fn since_boot() -> Duration {
     let now = clock_gettime(ClockId::Boottime);
     Duration::new(
@@ -279,14 +272,13 @@ fn since_boot() -> Duration {
     )
 }
 
-fn since_1970(system: SystemTime) -> Duration {
+fn since_epoch(system: SystemTime) -> Duration {
     system.duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
-/// Returns the system clock in milliseconds since 1970, for people and for the age of backups. Entries are
-/// not stamped with it.
+/// The raw system clock in Unix milliseconds, for display and backup ages. Never used for log entries.
 pub fn now_ms() -> u64 {
-    since_1970(SystemTime::now()).as_millis() as u64
+    since_epoch(SystemTime::now()).as_millis() as u64
 }
 
 #[cfg(test)]

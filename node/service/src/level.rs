@@ -1,20 +1,20 @@
-//! The feature level at which each request and command starts. The level of the store is replicated, and rises once
-//! every member knows the next one. Until then, a member of a newer version must ask nothing new of the others: a member
-//! that cannot decode a command would stop.
+//! The feature level that each request and command requires. The store's level is replicated, and rises once every
+//! member supports the next one. Until then, newer members must not use new features: a member that cannot decode a
+//! command would stop.
 //!
-//! A version that changes what members do raises `FEATURE_LEVEL` and says here what starts at the new level:
-//! - A new request or command: its line in `of_request` or `of_command`.
-//! - A new field, or a rule that is relaxed: the same line looks whether the request makes use of it.
-//! - A changed default: a function like `attempts_default`.
+//! A version that changes replicated behaviour raises `FEATURE_LEVEL` and declares the change here:
+//! - A new request or command gets an arm in `of_request` or `of_command`.
+//! - For a new field or relaxed validation, the existing arm checks whether the request uses it.
+//! - A changed default gets a function like `attempts_default`.
 //!
-//! Below its level a request is refused with FEATURE_NOT_ACTIVE, before it is forwarded or proposed.
+//! Below its level, a request is rejected with `FEATURE_NOT_ACTIVE` before it is forwarded or proposed.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use taskstore_api::v1::QueueRules;
 
-use super::request::{Error, Request};
+use crate::request::{Error, Request};
 use state::commands::{Command, Lease, SettingsChange, Settle, SettleAction, Target};
 use state::model::{Name, Rejection, TaskId};
 use storage::store::Store;
@@ -23,10 +23,9 @@ use storage::version;
 /// The level of a new store.
 pub const FIRST: u32 = 1;
 
-/// The level at which names may have capitals, `_` and `.`, and ids more than letters, digits and `._~-`.
+/// The level that allows capitals, `_` and `.` in names, and more than letters, digits and `._~-` in ids.
 const NAMES: u32 = 2;
 
-/// Returns the feature level at which a request starts.
 pub fn of_request(request: &Request) -> u32 {
     match request {
         Request::Write(command) => of_command(command),
@@ -39,18 +38,17 @@ pub fn of_request(request: &Request) -> u32 {
         Request::GetRecords { .. }
         | Request::ListRecords(_)
         | Request::WriteEach(_)
-        | Request::Here(_)
+        | Request::Local(_)
         | Request::ListQueues(_)
         | Request::ListMembers => 2,
         Request::ListSchedules(_) => 3,
-        // A member that does not understand it says so, and nothing more depends on its answer.
-        Request::TellTime => FIRST,
+        // Older members return a decoding error, which the sender tolerates.
+        Request::GetTime => FIRST,
         Request::DeleteQueue { .. } | Request::RunSchedule { .. } => 5,
-        Request::Called { request, .. } => of_request(request).max(5),
+        Request::WithCaller { request, .. } => of_request(request).max(5),
     }
 }
 
-/// Returns the feature level at which a command starts.
 pub fn of_command(command: &Command) -> u32 {
     if version::starts_next(command) {
         return version::feature_level_known();
@@ -74,9 +72,9 @@ pub fn of_command(command: &Command) -> u32 {
         },
         Command::CreateUnique(_) => 2,
         Command::Write(write) => write.level(),
-        Command::CreateTied(_) | Command::Schedule(_) => 3,
+        Command::CreateLinked(_) | Command::Schedule(_) => 3,
         Command::SetAccess(_) => 5,
-        Command::WithCaller(called) => of_command(&called.command).max(5),
+        Command::WithCaller(inner) => of_command(&inner.command).max(5),
     }
 }
 
@@ -130,7 +128,7 @@ fn of_leases<'a>(leases: impl IntoIterator<Item = &'a Lease>) -> u32 {
     levels.max().unwrap_or(FIRST)
 }
 
-/// Attempts of a task that names none. From level 2 on the state decides, which knows the earlier defaults.
+/// The default `attempts_max`. From level 2 on it is 0, and the state fills in the default.
 pub fn attempts_default(level: u32) -> u32 {
     match level {
         ..2 => limits::ATTEMPTS_DEFAULT_FIRST,
@@ -138,22 +136,22 @@ pub fn attempts_default(level: u32) -> u32 {
     }
 }
 
-/// Knows the feature level of the store, as far as this member has applied the log.
-pub struct Gate {
+/// Rejects features above the store's level, as far as this member has applied the log.
+pub struct LevelGate {
     state: Arc<Store>,
-    /// The level that was read last. Levels only rise.
+    /// The cached level. Levels only rise.
     seen: AtomicU32,
 }
 
-impl Gate {
-    pub fn new(state: Arc<Store>) -> Gate {
+impl LevelGate {
+    pub fn new(state: Arc<Store>) -> LevelGate {
         let seen = AtomicU32::new(0);
-        Gate { state, seen }
+        LevelGate { state, seen }
     }
 
     pub fn level(&self) -> u32 {
         let seen = self.seen.load(Ordering::Relaxed);
-        // Above the level that this version knows, it could not run.
+        // The level cannot rise above the highest one that this version supports.
         if seen >= version::feature_level_known() {
             return seen;
         }
@@ -162,7 +160,7 @@ impl Gate {
         level
     }
 
-    /// Refuses what starts at a later level than the store has reached.
+    /// Fails if the store has not reached `level`.
     pub fn admit(&self, level: u32) -> Result<(), Error> {
         match level <= FIRST || level <= self.level() {
             true => Ok(()),
@@ -255,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn new_forms_of_names_and_ids_start_at_the_second_level_wherever_they_stand() {
+    fn extended_names_and_ids_require_level_2_in_every_request() {
         let levels = |namespace, queue, id| {
             let requests = requests(namespace, queue, id);
             requests.iter().map(of_request).collect::<Vec<_>>()

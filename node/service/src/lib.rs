@@ -1,35 +1,38 @@
-//! The single entry point for client requests. Each one, whether it arrives here or is forwarded by another
-//! member, passes through `Service::serve`.
+//! Serves client requests on a member: routes them to the leader, batches commands into log entries, and holds long
+//! polls. Every request, local or forwarded, enters through [`Service::serve`].
 //!
-//! The leader serves a request, and a follower forwards it over the peer transport. The follower retries when
-//! nothing was appended, and also when the outcome is unknown, because requests are idempotent: a create by
-//! its id, a claim by its claim id, a settle by its token, a write by its request id. So a caller sees a
-//! fail-over as a slow answer, and gets an error only if no leader is found in time.
+//! ```text
+//! request ─▶ level check ─▶ routing ─┬─ follower: forward to the leader
+//!                                    └─ leader: handlers ─┬─ read ─▶ state
+//!                                                         ├─ write ─▶ proposer ─▶ Raft log ─▶ state
+//!                                                         └─ wait in claims or long_poll, then read or write
+//! ```
+//!
+//! The servers call [`authorization`] first. In the background, `ticker` and [`schedules`] propose what is due,
+//! [`clock`] timestamps the entries, and [`snapshots`] compacts the log.
+//!
+//! A follower retries when nothing was appended, and also when the outcome is unknown, because requests are idempotent:
+//! a create by its task id, a claim by its claim id, a settle by its lease token, and a transaction by its request id.
+//! Callers see a failover as a slow response, and get an error only if no leader is elected in time.
 
-pub mod claims;
+pub mod authorization;
+mod backend;
+mod claims;
 pub mod clock;
-#[cfg(test)]
-mod golden;
-mod leading;
+mod handlers;
+pub mod legacy;
 pub mod level;
-#[cfg(test)]
-mod long_load;
-mod members;
+mod long_poll;
 pub mod metrics;
-pub mod old;
 pub mod proposer;
-mod reads;
-pub mod recent;
-mod records;
+pub mod recent_stats;
 pub mod request;
-pub mod rights;
+mod routing;
 pub mod schedules;
-#[cfg(test)]
-mod slow_follower;
 pub mod snapshots;
-pub mod ticker;
-mod waits;
-mod writes;
+#[cfg(test)]
+mod tests;
+mod ticker;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -39,56 +42,21 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 
+pub use self::backend::{AccessRules, Backend};
 use self::claims::Claims;
 use self::clock::Clock;
-use self::level::Gate;
+use self::level::LevelGate;
+use self::long_poll::LongPolls;
+use self::metrics::Metrics;
 use self::proposer::Proposer;
-use self::recent::Recent;
+use self::recent_stats::RecentStats;
 use self::request::{Error, Request, Response, UnavailableCause};
-use self::waits::Waits;
-use crate::metrics::Metrics;
 use raft::consensus::{Consensus, ProposeError, Role};
 use raft::transport::peers::Peers;
 use raft::transport::wire::Facts;
-use state::model::AccessRow;
 use storage::store::Store;
 
-/// The rules of a store. Whoever waits for them hears of each change.
-pub type Rules = watch::Receiver<Option<Arc<AccessRow>>>;
-
-/// The interface through which the gRPC and HTTP servers call the service.
-pub trait Door: Send + Sync + 'static {
-    /// Serves a request, or returns an error, at `deadline` at the latest.
-    fn call(&self, request: Request, deadline: Instant) -> BoxFuture<'_, Result<Response, Error>>;
-
-    /// Returns the feature level of the store, or a retryable error until the member has applied its log: before that,
-    /// it knows only a level that the store may have left long ago.
-    fn feature_level(&self) -> Result<u32, Error> {
-        Ok(level::FIRST)
-    }
-
-    /// Returns who may do what, as the member has applied it. Without anything, everybody may do everything.
-    fn rules(&self) -> Option<&Rules> {
-        None
-    }
-
-    /// Returns the id of the store, or nothing where clients need none.
-    fn store_id(&self) -> &str {
-        ""
-    }
-
-    /// Returns the name of the member that leads, if another one does.
-    fn leader(&self) -> Option<String> {
-        None
-    }
-
-    /// Returns whether the member is about to end the connections of its clients.
-    fn is_closing(&self) -> bool {
-        false
-    }
-}
-
-/// Retry advice for callers that were refused because no leader is known.
+/// The retry delay suggested to callers while no leader is known.
 const NO_LEADER_RETRY_MS: u64 = 200;
 
 /// Where a request comes from. A request from a peer is never forwarded again.
@@ -103,38 +71,39 @@ pub struct Service {
     consensus: Consensus,
     state: Arc<Store>,
     clock: Clock,
-    gate: Arc<Gate>,
+    level_gate: Arc<LevelGate>,
     proposer: Proposer,
     claims: Claims,
-    waits: Arc<Waits>,
+    long_polls: Arc<LongPolls>,
     peers: Arc<Peers>,
-    /// The facts that this member tells the others about itself. The service answers only while `ready` is set.
-    own: watch::Receiver<Facts>,
-    rules: Rules,
+    /// What this member reports to its peers. Requests are served only while `ready` is set.
+    own_report: watch::Receiver<Facts>,
+    access_rules: AccessRules,
     is_leaving: AtomicBool,
-    recent: Arc<Recent>,
-    /// Wall time of the newest state that this member has put into a bucket.
+    recent: Arc<RecentStats>,
+    /// Wall time of the newest state that this member has uploaded to a bucket.
     backup_ms: AtomicU64,
 }
 
-/// Why one try of a request failed.
+/// Why one attempt to serve a request failed.
 #[derive(Debug)]
-enum Miss {
+enum AttemptError {
     /// Nothing was appended, so the request can safely be sent elsewhere.
-    NotHere,
-    /// The request may have taken effect. Sending it again with the same ids is safe.
+    NotLeader,
+    /// The request may have taken effect. Retrying it with the same ids is safe.
     Unknown(String),
-    /// An error that the caller must see.
+    /// Returned to the caller without a retry.
     Final(Error),
 }
 
-impl Miss {
-    /// Returns what a caller is told that this try was made for.
+impl AttemptError {
     fn into_error(self) -> Error {
         match self {
-            Miss::Final(error) => error,
-            Miss::Unknown(reason) => Error::OutcomeUnknown { reason },
-            Miss::NotHere => unavailable(UnavailableCause::NoLeader, "this member is not the leader"),
+            AttemptError::Final(error) => error,
+            AttemptError::Unknown(reason) => Error::OutcomeUnknown { reason },
+            AttemptError::NotLeader => {
+                unavailable(UnavailableCause::NoLeader, "this member is not the leader")
+            }
         }
     }
 }
@@ -144,7 +113,7 @@ impl Service {
         consensus: Consensus,
         state: Arc<Store>,
         peers: Arc<Peers>,
-        own: watch::Receiver<Facts>,
+        own_report: watch::Receiver<Facts>,
         metrics: Arc<Metrics>,
     ) -> Service {
         let clock = Clock::start(
@@ -153,15 +122,20 @@ impl Service {
             peers.clone(),
             metrics.clone(),
         );
-        let gate = Arc::new(Gate::new(state.clone()));
-        let proposer = Proposer::start(consensus.clone(), clock.clone(), gate.clone(), metrics);
+        let level_gate = Arc::new(LevelGate::new(state.clone()));
+        let proposer = Proposer::start(
+            consensus.clone(),
+            clock.clone(),
+            level_gate.clone(),
+            metrics,
+        );
         let claims = Claims::start(consensus.clone(), state.clone(), proposer.clone());
-        let waits = Waits::start(consensus.clone(), state.clone(), peers.clone());
-        let recent = Arc::new(Recent::default());
-        tokio::spawn(recent::run(
+        let long_polls = LongPolls::start(consensus.clone(), state.clone(), peers.clone());
+        let recent = Arc::new(RecentStats::default());
+        tokio::spawn(recent_stats::run(
             Arc::downgrade(&recent),
             Arc::downgrade(&state),
-            own.clone(),
+            own_report.clone(),
         ));
         tokio::spawn(ticker::run(
             consensus.clone(),
@@ -170,24 +144,24 @@ impl Service {
             proposer.clone(),
         ));
         Service {
-            rules: state.rules(),
+            access_rules: state.rules(),
             consensus,
             state,
             clock,
-            gate,
+            level_gate,
             proposer,
             claims,
-            waits,
+            long_polls,
             peers,
-            own,
+            own_report,
             is_leaving: AtomicBool::new(false),
             recent,
             backup_ms: AtomicU64::new(0),
         }
     }
 
-    /// Prepares for the stop of this member. It may have been removed from the cluster: then it hears of no
-    /// later leader, while clients are still sent here. From now on it asks the other members in turn.
+    /// Prepares for shutdown. A member that was removed from the cluster learns of no new leader while clients may
+    /// still reach it, so from now on it forwards to each other member in turn.
     pub fn leave(&self) {
         self.is_leaving.store(true, Ordering::Relaxed);
     }
@@ -196,13 +170,13 @@ impl Service {
         &self.proposer
     }
 
-    /// Returns the number of requests that are parked on this member.
+    /// The number of long polls waiting on this member.
     pub fn waiters(&self) -> u64 {
-        self.claims.parked() + self.waits.waiting()
+        self.claims.parked() + self.long_polls.waiting()
     }
 
     fn check_ready(&self) -> Result<(), Error> {
-        match self.own.borrow().ready {
+        match self.own_report.borrow().ready {
             true => Ok(()),
             false => Err(unavailable(
                 UnavailableCause::NotReady,
@@ -211,7 +185,6 @@ impl Service {
         }
     }
 
-    /// Serves a request that came from `origin`.
     pub async fn serve(
         &self,
         request: Request,
@@ -221,7 +194,7 @@ impl Service {
         self.serve_encoded(request, None, origin, deadline).await
     }
 
-    /// Serves a request. `command` holds the bytes of its command, if another member has encoded that.
+    /// `command` is the encoded command of a forwarded write, if it can be appended unchanged.
     async fn serve_encoded(
         &self,
         request: Request,
@@ -230,28 +203,28 @@ impl Service {
         deadline: Instant,
     ) -> Result<Response, Error> {
         if matches!(request, Request::ListMembers) {
-            if let Err(inactive) = self.gate.admit(level::of_request(&request)) {
+            if let Err(inactive) = self.level_gate.admit(level::of_request(&request)) {
                 return self.check_ready().and(Err(inactive));
             }
-            // The answer is wanted most while something is wrong, so it needs neither a leader nor a ready member.
+            // This is needed most during an outage, so it requires neither a leader nor a ready member.
             return Ok(Response::Members(self.members(origin, deadline).await));
         }
-        if matches!(request, Request::TellTime) {
+        if matches!(request, Request::GetTime) {
             let unix_ms = clock::now_ms();
             return Ok(Response::Time { unix_ms });
         }
         self.check_ready()?;
-        match (self.gate.admit(level::of_request(&request)), origin) {
+        match (self.level_gate.admit(level::of_request(&request)), origin) {
             (Ok(()), _) => match (request, origin) {
-                (Request::Here(here), _) => Box::pin(self.here(here, deadline)).await,
-                (request, Origin::Client) => self.find_leader(request, deadline).await,
+                (Request::Local(local), _) => Box::pin(self.serve_local(local, deadline)).await,
+                (request, Origin::Client) => self.route(request, deadline).await,
                 (request, Origin::Peer) => {
-                    let answer = self.lead_for_peer(&request, command, deadline).await;
-                    answer.map_err(Miss::into_error)
+                    let response = self.serve_forwarded(&request, command, deadline).await;
+                    response.map_err(AttemptError::into_error)
                 }
             },
-            (Err(refused), Origin::Client) => Err(refused),
-            // The member that sent the request has applied its level already, and tries again.
+            (Err(error), Origin::Client) => Err(error),
+            // The sender has already applied the new level, and will retry.
             (Err(_), Origin::Peer) => Err(unavailable(
                 UnavailableCause::NotReady,
                 "the member has not yet reached the feature level that the request requires",
@@ -260,18 +233,18 @@ impl Service {
     }
 }
 
-impl Door for Service {
+impl Backend for Service {
     fn call(&self, request: Request, deadline: Instant) -> BoxFuture<'_, Result<Response, Error>> {
         Box::pin(self.serve(request, Origin::Client, deadline))
     }
 
     fn feature_level(&self) -> Result<u32, Error> {
         self.check_ready()?;
-        Ok(self.gate.level())
+        Ok(self.level_gate.level())
     }
 
-    fn rules(&self) -> Option<&Rules> {
-        Some(&self.rules)
+    fn access_rules(&self) -> Option<&AccessRules> {
+        Some(&self.access_rules)
     }
 
     fn leader(&self) -> Option<String> {
@@ -282,11 +255,11 @@ impl Door for Service {
     }
 }
 
-impl From<ProposeError> for Miss {
-    fn from(error: ProposeError) -> Miss {
+impl From<ProposeError> for AttemptError {
+    fn from(error: ProposeError) -> AttemptError {
         match error {
-            ProposeError::NotLeader => Miss::NotHere,
-            ProposeError::Unknown(reason) => Miss::Unknown(reason),
+            ProposeError::NotLeader => AttemptError::NotLeader,
+            ProposeError::Unknown(reason) => AttemptError::Unknown(reason),
         }
     }
 }
@@ -298,6 +271,3 @@ fn unavailable(cause: UnavailableCause, reason: &str) -> Error {
         retry_after_ms: NO_LEADER_RETRY_MS,
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -1,5 +1,5 @@
-//! All metrics of a member. Label values are bounded: operations, reasons of the error table, task states, and the
-//! names of a few queues (`queues.rs`), but never an id.
+//! A member's Prometheus metrics. Label cardinality is bounded: labels are operations, error reasons, task states and a
+//! limited number of queue names, never ids.
 
 mod queues;
 
@@ -18,7 +18,6 @@ use self::queues::Queues;
 
 pub type Gauge = AnyGauge<u64, AtomicU64>;
 
-/// The labels of a series, by their names.
 type Labels<const N: usize, V = &'static str> = [(&'static str, V); N];
 
 fn latency() -> Histogram {
@@ -28,7 +27,7 @@ fn latency() -> Histogram {
 
 macro_rules! gauges {
     ($($(#[$doc:meta])* $field:ident: $name:literal, $help:literal;)*) => {
-        /// Gauges that other modules set, either on each change or when a scrape reads them.
+        /// Gauges that other modules set, either on change or at scrape time.
         #[derive(Debug, Default)]
         pub struct Gauges {
             $(pub $field: Gauge,)*
@@ -66,7 +65,7 @@ gauges! {
     log_unshipped_ms: "log_unshipped_milliseconds", "Log shipping lag (the current RPO) by the store's clock; until the bucket responds, the whole log counts as unshipped";
     resident_bytes: "resident_bytes", "Resident memory of the process";
     disk_high_water: "disk_high_water", "1 while this member's disk is nearly full";
-    clock_step_refused_ms: "clock_step_refused_milliseconds", "Size of the forward jump of the system clock that this member is ignoring";
+    clock_jump_ignored_ms: "clock_step_refused_milliseconds", "Size of the forward jump of the system clock that this member is ignoring";
     feature_level: "feature_level", "Active feature level of the cluster";
 }
 
@@ -112,9 +111,9 @@ metrics! {
 }
 
 impl Metrics {
-    /// Counts a request of a client. `operation` must be the name of one, and `code` is `OK` or a reason of the error
-    /// table, so that the labels stay bounded.
-    pub fn answered(&self, operation: &'static str, code: &'static str, took: Duration) {
+    /// Records a client request. To bound cardinality, `operation` must be a known operation, and `code` must be `OK`
+    /// or an error reason.
+    pub fn record_request(&self, operation: &'static str, code: &'static str, took: Duration) {
         self.requests
             .get_or_create(&[("operation", operation), ("code", code)])
             .inc();
@@ -123,30 +122,28 @@ impl Metrics {
             .observe(took.as_secs_f64());
     }
 
-    /// Counts a request of the operator. `method` must be a method of the admin service, so that the label
-    /// stays bounded.
-    pub fn administered(&self, method: String) {
+    /// Records an admin request. To bound cardinality, `method` must be a method of the admin service.
+    pub fn record_admin_request(&self, method: String) {
         self.admin_requests
             .get_or_create(&[("method", method)])
             .inc();
     }
 
-    /// Sets the number of tasks in a state. `state` is a state of tasks in lower case.
+    /// `state` is a task state in lower case.
     pub fn set_tasks(&self, state: &'static str, tasks: u64) {
         self.tasks.get_or_create(&[("state", state)]).set(tasks);
     }
 
-    /// Sets the queues that have metrics of their own. Only the leader names any: all members have the same
-    /// queues, and sums over members would count each of them several times.
+    /// Sets the queues that have their own series. Only the leader reports any, so that sums over members do not count
+    /// a queue several times.
     pub fn set_queues(&self, queues: Vec<ListedQueue>) {
         self.queues.set(queues);
     }
 
-    /// Returns all metrics in the text format of OpenMetrics.
+    /// Encodes all metrics in the OpenMetrics text format.
     pub fn text(&self) -> String {
         let mut out = String::new();
-        text::encode(&mut out, &self.registry)
-            .expect("writing to a String cannot fail");
+        text::encode(&mut out, &self.registry).expect("writing to a String cannot fail");
         out
     }
 }
@@ -156,10 +153,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_text_names_operations_codes_and_states() {
+    fn exposition_has_operation_code_and_state_labels() {
         let metrics = Metrics::default();
-        metrics.answered("create", "OK", Duration::from_millis(3));
-        metrics.answered("create", "QUOTA", Duration::from_millis(3));
+        metrics.record_request("create", "OK", Duration::from_millis(3));
+        metrics.record_request("create", "QUOTA", Duration::from_millis(3));
         metrics.set_tasks("available", 7);
         metrics.gauges.applied_index.set(41);
         metrics.entry_commands.observe(12.0);
@@ -179,34 +176,30 @@ mod tests {
         }
     }
 
-    /// An alert or a chart of a metric that no member has would stay empty for ever.
+    /// An alert or panel on a metric that is not exported would silently stay empty.
     #[test]
-    fn the_charts_alerts_and_dashboard_ask_for_what_is_told() {
+    fn alerts_and_dashboard_use_only_exported_metrics() {
         let metrics = Metrics::default();
-        metrics.answered("create", "OK", Duration::from_millis(3));
+        metrics.record_request("create", "OK", Duration::from_millis(3));
         metrics.set_tasks("available", 7);
         metrics.set_queues(vec![ListedQueue::default()]);
-        let told = metrics.text();
+        let exported = metrics.text();
         let chart = concat!(env!("CARGO_MANIFEST_DIR"), "/../../charts/taskstore");
-        for (file, least) in [
+        for (file, min) in [
             ("templates/store-alerts.yaml", 10),
             ("dashboards/stores.json", 15),
         ] {
             let text = std::fs::read_to_string(format!("{chart}/{file}")).expect("it is there");
             let words = text.split(|letter: char| letter != '_' && !letter.is_ascii_lowercase());
-            let asked = words.filter(|word| word.starts_with("taskstore_"));
-            let asked: Vec<&str> = asked
+            let used = words.filter(|word| word.starts_with("taskstore_"));
+            let used: Vec<&str> = used
                 .filter(|word| *word != "taskstore_dev_cluster")
                 .collect();
-            assert!(
-                asked.len() >= least,
-                "{file} asks for {} metrics",
-                asked.len()
-            );
-            for name in asked {
+            assert!(used.len() >= min, "{file} asks for {} metrics", used.len());
+            for name in used {
                 let family = name.trim_end_matches("_total").trim_end_matches("_bucket");
                 assert!(
-                    told.contains(&format!("# TYPE {family} ")),
+                    exported.contains(&format!("# TYPE {family} ")),
                     "{name} in {file}"
                 );
             }

@@ -1,9 +1,9 @@
-//! Group commit on the leader: commands that wait together form an entry.
+//! Group commit: the leader batches waiting commands into one log entry.
 //!
-//! Each caller encodes its own command, which then waits as bytes. One task proposes the entries, in order.
-//! Each command gets one of three answers: its outcome, "nothing was appended", or "unknown".
+//! Callers encode their own commands, and a single task proposes the entries in order. Each command ends with its
+//! outcome, with "not appended", or with "outcome unknown".
 
-mod flights;
+mod pipeline;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,11 +11,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
-use self::flights::Flights;
-use super::clock::Clock;
-use super::level::{self, Gate};
-use super::request::Error;
+use self::pipeline::Pipeline;
+use crate::clock::Clock;
+use crate::level::{self, LevelGate};
 use crate::metrics::Metrics;
+use crate::request::Error;
 use limits::{
     COMMAND_BYTES_MAX, ENTRY_COMMAND_BYTES_MAX, ENTRY_COMMANDS_MAX, PROPOSALS_WAITING_BYTES_MAX,
     PROPOSALS_WAITING_MAX,
@@ -24,11 +24,11 @@ use raft::consensus::{Consensus, ProposeError, Role};
 use state::commands::{Command, Entry, Outcome};
 use storage::types::EntryBytes;
 
-/// Time after which the entries in flight may have lost their quorum.
-const QUORUM_PATIENCE: Duration = Duration::from_secs(2);
-/// Pause before the next look at a log without room.
-const ROOM_PAUSE: Duration = Duration::from_millis(20);
-/// How long a caller should wait before it retries when too much work is waiting.
+/// How long entries may be in flight before the leader checks whether it has lost its quorum.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often a full log is checked for space.
+const LOG_FULL_PAUSE: Duration = Duration::from_millis(20);
+/// The retry delay suggested to callers when the member is overloaded.
 pub const RETRY_AFTER: Duration = Duration::from_millis(50);
 
 type Reply = oneshot::Sender<Result<Outcome, ProposeError>>;
@@ -37,7 +37,7 @@ pub type Receiver = oneshot::Receiver<Result<Outcome, ProposeError>>;
 struct Proposal {
     command: Bytes,
     reply: Reply,
-    /// The command's share of the bytes that may wait. It is given back when the command goes into an entry.
+    /// The command's share of the byte budget, released when it goes into an entry.
     _waiting: OwnedSemaphorePermit,
 }
 
@@ -45,9 +45,9 @@ struct Proposal {
 #[derive(Clone)]
 pub struct Proposer {
     queue: mpsc::Sender<Proposal>,
-    room: Arc<Semaphore>,
-    gate: Arc<Gate>,
-    flights: Arc<Flights>,
+    byte_budget: Arc<Semaphore>,
+    level_gate: Arc<LevelGate>,
+    pipeline: Arc<Pipeline>,
 }
 
 impl Proposer {
@@ -55,31 +55,29 @@ impl Proposer {
     pub fn start(
         consensus: Consensus,
         clock: Clock,
-        gate: Arc<Gate>,
+        level_gate: Arc<LevelGate>,
         metrics: Arc<Metrics>,
     ) -> Proposer {
         let (queue, waiting) = mpsc::channel(PROPOSALS_WAITING_MAX);
-        let flights = Arc::<Flights>::default();
-        tokio::spawn(run(waiting, flights.clone(), consensus, clock, metrics));
+        let pipeline = Arc::<Pipeline>::default();
+        tokio::spawn(run(waiting, pipeline.clone(), consensus, clock, metrics));
         Proposer {
             queue,
-            room: Arc::new(Semaphore::new(PROPOSALS_WAITING_BYTES_MAX)),
-            gate,
-            flights,
+            byte_budget: Arc::new(Semaphore::new(PROPOSALS_WAITING_BYTES_MAX)),
+            level_gate,
+            pipeline,
         }
     }
 
-    /// Queues a command. The receiver gets its outcome once it is applied here, or the reason why there is
-    /// none. An error means that nothing was appended: too many commands wait, or this one is too large for
-    /// an entry or starts at a later feature level.
+    /// Queues a command. The receiver gets its outcome once this member has applied it. An error means that nothing was
+    /// appended: the queue is full, or the command is too large or requires a higher feature level.
     pub fn propose(&self, command: Command) -> Result<Receiver, Error> {
         self.queue(self.encode(&command, None)?)
     }
 
-    /// Returns the bytes of a command, or the error for one that no entry may hold. `encoded` has the bytes if another
-    /// member has encoded the command.
+    /// Checks and encodes a command. `encoded` is its encoding if a peer has already supplied one.
     pub fn encode(&self, command: &Command, encoded: Option<Bytes>) -> Result<Bytes, Error> {
-        self.gate.admit(level::of_command(command))?;
+        self.level_gate.admit(level::of_command(command))?;
         let command = encoded.unwrap_or_else(|| command.encode().into());
         if command.len() > COMMAND_BYTES_MAX {
             let bytes = command.len();
@@ -92,7 +90,7 @@ impl Proposer {
     /// Queues a command that `encode` has returned.
     pub fn queue(&self, command: Bytes) -> Result<Receiver, Error> {
         let waiting = self
-            .room
+            .byte_budget
             .clone()
             .try_acquire_many_owned(command.len() as u32)
             .map_err(|_| overloaded(PROPOSALS_WAITING_BYTES_MAX, "bytes of pending proposals"))?;
@@ -104,8 +102,8 @@ impl Proposer {
                 _waiting: waiting,
             })
             .map_err(|_| overloaded(PROPOSALS_WAITING_MAX, "pending proposals"))?;
-        // The proposing task holds one more command while it waits.
-        self.flights.hear(self.waiting() + 1);
+        // The proposer task holds one more command while it waits.
+        self.pipeline.notify_waiting(self.waiting() + 1);
         Ok(outcome)
     }
 
@@ -114,17 +112,17 @@ impl Proposer {
     }
 }
 
-/// Returns the error for a limit on work in flight that was reached.
-pub fn overloaded(bound: usize, of_what: &str) -> Error {
+/// The error for an exceeded limit on work in flight.
+pub fn overloaded(bound: usize, unit: &str) -> Error {
     Error::Overloaded {
-        bound: format!("{bound} {of_what}"),
+        bound: format!("{bound} {unit}"),
         retry_after_ms: RETRY_AFTER.as_millis() as u64,
     }
 }
 
 async fn run(
     mut waiting: mpsc::Receiver<Proposal>,
-    flights: Arc<Flights>,
+    pipeline: Arc<Pipeline>,
     consensus: Consensus,
     clock: Clock,
     metrics: Arc<Metrics>,
@@ -138,77 +136,80 @@ async fn run(
                 None => return,
             },
         };
-        let has_turn = turn(&flights, &waiting, &consensus).await;
-        // Callers that the last entry has answered are about to send their next command.
+        let has_slot = wait_for_pipeline(&pipeline, &waiting, &consensus).await;
+        // Callers of the previous entry are about to send their next commands.
         tokio::task::yield_now().await;
         let mut batch = vec![first];
-        held = gather(&mut waiting, &mut batch);
+        held = fill_batch(&mut waiting, &mut batch);
         let (commands, replies): (Vec<Bytes>, Vec<Reply>) = batch
             .into_iter()
             .map(|proposal| (proposal.command, proposal.reply))
             .unzip();
         let bytes = commands.iter().map(Bytes::len).sum();
-        let may_start = has_turn && wait_for_room(bytes, &flights, &consensus).await;
+        let may_start = has_slot && wait_for_log_space(bytes, &pipeline, &consensus).await;
         let (true, Some(stamp)) = (may_start, clock.stamp()) else {
-            answer_all(replies, ProposeError::NotLeader);
+            fail_all(replies, ProposeError::NotLeader);
             continue;
         };
-        let flight = flights.begin(commands.len(), bytes);
+        let flight = pipeline.begin(commands.len(), bytes);
         metrics.entry_commands.observe(commands.len() as f64);
         let entry = Entry::assemble(stamp.lease_time_ms, stamp.wall_time_ms, &commands);
         let proposed = consensus
             .propose(stamp.term, EntryBytes(Bytes::from(entry)))
             .await;
         tokio::spawn(async move {
-            let answer = match proposed {
+            let result = match proposed {
                 Ok(outcome) => outcome.await,
                 Err(error) => Err(error),
             };
             drop(flight);
-            match answer {
+            match result {
                 Ok(outcomes) => {
                     for (reply, outcome) in replies.into_iter().zip(outcomes.0) {
                         let _ = reply.send(Ok(outcome));
                     }
                 }
-                Err(error) => answer_all(replies, error),
+                Err(error) => fail_all(replies, error),
             }
         });
     }
 }
 
-/// Waits until the next entry may start. Returns false if no quorum accepts those in flight, so that the commands behind
-/// them may go to another leader.
-async fn turn(
-    flights: &Flights,
+/// Waits until the next entry may be proposed. Returns false if the quorum is lost, so that queued commands can be
+/// retried on another leader.
+async fn wait_for_pipeline(
+    pipeline: &Pipeline,
     waiting: &mpsc::Receiver<Proposal>,
     consensus: &Consensus,
 ) -> bool {
-    // The caller has taken one more command out of the queue already.
-    while !flights.may_start(|| waiting.len() + 1) {
-        let changed = tokio::time::timeout(QUORUM_PATIENCE, flights.changed()).await;
-        if changed.is_err() && consensus.is_left_by_quorum(QUORUM_PATIENCE) {
+    // The caller has already taken one command from the queue.
+    while !pipeline.may_start(|| waiting.len() + 1) {
+        let changed = tokio::time::timeout(QUORUM_TIMEOUT, pipeline.changed()).await;
+        if changed.is_err() && consensus.is_left_by_quorum(QUORUM_TIMEOUT) {
             return false;
         }
     }
-    flights.is_empty() || !consensus.is_left_by_quorum(QUORUM_PATIENCE)
+    pipeline.is_empty() || !consensus.is_left_by_quorum(QUORUM_TIMEOUT)
 }
 
-/// Waits until the log has room for an entry of this size behind those in flight. Returns false if this member no
-/// longer leads, or no quorum hears it, so that the commands may go to another leader.
-async fn wait_for_room(bytes: usize, flights: &Flights, consensus: &Consensus) -> bool {
-    while !consensus.budget().has_room(flights.bytes() + bytes) {
+/// Waits until the log has space for this entry and those in flight. Returns false if leadership or the quorum is lost,
+/// so that the commands can be retried on another leader.
+async fn wait_for_log_space(bytes: usize, pipeline: &Pipeline, consensus: &Consensus) -> bool {
+    while !consensus.budget().has_room(pipeline.bytes() + bytes) {
         let leads = matches!(consensus.role(), Role::Leads { .. });
-        if !leads || consensus.is_left_by_quorum(QUORUM_PATIENCE) {
+        if !leads || consensus.is_left_by_quorum(QUORUM_TIMEOUT) {
             return false;
         }
-        tokio::time::sleep(ROOM_PAUSE).await;
+        tokio::time::sleep(LOG_FULL_PAUSE).await;
     }
     true
 }
 
 /// Adds waiting commands to the batch, up to its limits. Returns a command that no longer fits.
-fn gather(waiting: &mut mpsc::Receiver<Proposal>, batch: &mut Vec<Proposal>) -> Option<Proposal> {
+fn fill_batch(
+    waiting: &mut mpsc::Receiver<Proposal>,
+    batch: &mut Vec<Proposal>,
+) -> Option<Proposal> {
     let mut bytes: usize = batch.iter().map(|proposal| proposal.command.len()).sum();
     while batch.len() < ENTRY_COMMANDS_MAX {
         let Ok(next) = waiting.try_recv() else { break };
@@ -221,7 +222,7 @@ fn gather(waiting: &mut mpsc::Receiver<Proposal>, batch: &mut Vec<Proposal>) -> 
     None
 }
 
-fn answer_all(replies: Vec<Reply>, error: ProposeError) {
+fn fail_all(replies: Vec<Reply>, error: ProposeError) {
     for reply in replies {
         let _ = reply.send(Err(error.clone()));
     }

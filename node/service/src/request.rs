@@ -1,11 +1,11 @@
-//! The requests to the store and its answers, as values. Members send each other the same values, encoded
-//! with postcard, when a follower forwards to the leader. So fields and variants are only ever appended.
+//! The service's requests, responses and errors. Forwarded requests use the same types, encoded with postcard, so
+//! fields and variants may only be appended.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use taskstore_api::v1;
 
-use super::old;
+use crate::legacy;
 use state::commands::{Claim, Claimed, Command, Outcome, Write, WriteResult};
 use state::legacy::LegacyCounters;
 use state::model::{Caller, Carried, Encoded, Key, Name, Rejection, ScheduleRow, TaskId, TaskView};
@@ -13,7 +13,7 @@ use state::query::{QueueCursor, QueueFilter, Record, RecordChanges, Selection, T
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Request {
-    /// Create, Settle or Extend. The sender has validated it, and the leader stamps the time.
+    /// A validated command. The leader adds the timestamps.
     Write(Command),
     Claim {
         claim: Claim,
@@ -34,39 +34,39 @@ pub enum Request {
         keys: Vec<Key>,
     },
     ListRecords(ListRecords),
-    /// Waits up to `wait_ms` until the write can be done.
+    /// A transaction that waits up to `wait_ms` while it is blocked.
     WriteRecords {
         write: Write,
         wait_ms: u64,
     },
-    /// Commands that succeed or fail one by one.
+    /// Commands that succeed or fail independently.
     WriteEach(Vec<Command>),
-    Here(Here),
+    Local(LocalRequest),
     ListQueues(ListQueues),
-    /// Asks for all members. A member that another one asks answers for itself alone.
+    /// Lists all members. When a peer sends it, the receiver reports only itself.
     ListMembers,
-    /// Asks for a queue with its rules.
+    /// Gets a queue with its settings.
     GetQueue {
         namespace: Name,
         queue: Name,
     },
     ListSchedules(ListSchedules),
-    /// Asks a member for its system clock. Only members ask.
-    TellTime,
+    /// Reads a member's system clock. Only peers send it.
+    GetTime,
     // From feature level 5 on:
     DeleteQueue {
         namespace: Name,
         queue: Name,
         with_tasks: bool,
     },
-    /// Creates the task of a schedule now, under this id.
+    /// Runs a schedule now, creating its task with this id.
     RunSchedule {
         namespace: Name,
         name: Name,
         id: TaskId,
     },
-    /// A request in which the state has to look what its caller may do.
-    Called {
+    /// A request that the state must finish authorizing for this caller.
+    WithCaller {
         by: Caller,
         request: Box<Request>,
     },
@@ -75,7 +75,7 @@ pub enum Request {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ListSchedules {
     pub namespace: Name,
-    /// The place in the order of names at which the page begins.
+    /// The page starts at the first name that is not less than this.
     pub from: String,
     pub page_size: u32,
 }
@@ -88,18 +88,18 @@ pub struct ListQueues {
     pub with_recent: bool,
 }
 
-/// A request that the member that a client asks serves by itself. It is never sent to another member.
+/// A request that the receiving member serves itself. It is never forwarded.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub enum Here {
-    /// Waits up to `wait_ms` for a first change.
+pub enum LocalRequest {
+    /// A watch: waits up to `wait_ms` for the first change.
     Changes {
-        ask: ChangesAfter,
+        query: ChangesAfter,
         wait_ms: u64,
-        /// The caller whose rules cut the changes, if the store has rules.
+        /// The caller whose permissions filter the changes, if authorization is enabled.
         by: Option<Caller>,
     },
-    /// Reads the rows that this member has, once it has applied `min_revision`. Without that, the leader reads.
-    /// A `Get` waits up to `wait_ms` until the task is finished.
+    /// Reads local state once `min_revision` is applied, or reads from the leader if it is `None`. A `Get` waits up to
+    /// `wait_ms` for the task to finish.
     Read {
         read: Box<Request>,
         min_revision: Option<u64>,
@@ -108,47 +108,49 @@ pub enum Here {
 }
 
 impl Request {
-    /// Returns how long the request may wait, if it is one that waits.
+    /// The long poll timeout, if the request has one.
     pub fn wait_ms(&mut self) -> Option<&mut u64> {
         match self {
             Request::Claim { wait_ms, .. }
             | Request::WriteRecords { wait_ms, .. }
-            | Request::Here(Here::Changes { wait_ms, .. } | Here::Read { wait_ms, .. }) => {
-                Some(wait_ms)
-            }
-            Request::Called { request, .. } => request.wait_ms(),
+            | Request::Local(
+                LocalRequest::Changes { wait_ms, .. } | LocalRequest::Read { wait_ms, .. },
+            ) => Some(wait_ms),
+            Request::WithCaller { request, .. } => request.wait_ms(),
             _ => None,
         }
     }
 
-    /// Makes the state look what the caller may do.
-    pub fn called_by(self, by: Caller) -> Request {
+    /// Attaches the caller, so that the state finishes the authorization.
+    pub fn with_caller(self, by: Caller) -> Request {
         match self {
-            Request::Here(Here::Changes { ask, wait_ms, .. }) => Request::Here(Here::Changes {
-                ask,
-                wait_ms,
-                by: Some(by),
-            }),
-            Request::Here(Here::Read {
+            Request::Local(LocalRequest::Changes { query, wait_ms, .. }) => {
+                Request::Local(LocalRequest::Changes {
+                    query,
+                    wait_ms,
+                    by: Some(by),
+                })
+            }
+            Request::Local(LocalRequest::Read {
                 read,
                 min_revision,
                 wait_ms,
-            }) => Request::Here(Here::Read {
-                read: Box::new(read.called_by(by)),
+            }) => Request::Local(LocalRequest::Read {
+                read: Box::new(read.with_caller(by)),
                 min_revision,
                 wait_ms,
             }),
-            request => Request::Called {
+            request => Request::WithCaller {
                 by,
                 request: Box::new(request),
             },
         }
     }
 
-    /// Returns what is asked for, and the caller if the state has to look what it may do.
+    /// Returns the inner request and the attached caller, if any.
     pub fn content(&self) -> (&Request, Option<&Caller>) {
         match self {
-            Request::Called { by, request } => (request, Some(by)),
+            Request::WithCaller { by, request } => (request, Some(by)),
             request => (request, None),
         }
     }
@@ -160,7 +162,7 @@ pub struct ListRecords {
     pub prefix: String,
     pub descending: bool,
     pub page_size: u32,
-    /// The last key of the page before this one.
+    /// The last key of the previous page.
     pub after: Option<Key>,
 }
 
@@ -169,7 +171,7 @@ pub struct ChangesAfter {
     pub namespace: Name,
     pub prefix: String,
     pub after_revision: u64,
-    /// Changes of the revision itself are wanted from behind this key on.
+    /// Resumes within `after_revision`, after this key.
     pub after_key: Option<Key>,
 }
 
@@ -179,30 +181,34 @@ pub struct List {
     pub queue: Name,
     pub selection: Selection,
     pub page_size: u32,
-    /// Only tasks with a greater `seq` are listed. 0 starts at the beginning.
+    /// Only tasks with a greater `seq` are listed.
     pub after_seq: u64,
     pub with_payload: bool,
 }
 
-/// The service answers with none of the variants `Old…` and `More`: `old.rs` makes and reads them.
+/// The `Legacy…` variants appear only between peers: see [`legacy`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Response {
     Outcome(Outcome),
-    OldClaimed(Vec<Claimed<old::Task>>),
-    OldTask(Box<old::Task>),
-    OldPage(TaskPage<old::Task>),
-    OldStats(LegacyCounters),
+    LegacyClaimed(Vec<Claimed<legacy::Task>>),
+    LegacyTask(Box<legacy::Task>),
+    LegacyPage(TaskPage<legacy::Task>),
+    LegacyStats(LegacyCounters),
     /// The counters, and the number of cancelled tasks.
-    OldCounts(LegacyCounters, u64),
+    LegacyCounts(LegacyCounters, u64),
     Records(Records),
     Changes(RecordChanges),
     /// The outcome of each command of a `WriteEach`.
     Outcomes(Vec<Outcome>),
-    OldQueues(Vec<old::Queue>, Option<QueueCursor>, Vec<Vec<old::Sample>>),
+    LegacyQueues(
+        Vec<legacy::Queue>,
+        Option<QueueCursor>,
+        Vec<Vec<legacy::Sample>>,
+    ),
     Members(Vec<MemberView>),
     Queue(Encoded<v1::Queue>),
-    /// An answer, and for each of its items an encoded message with the fields that came after level 1.
-    More(Box<Response>, Vec<Bytes>),
+    /// A legacy response, plus one encoded message per item with the fields added after level 1.
+    LegacyExtended(Box<Response>, Vec<Bytes>),
     Schedules(Schedules),
     Time {
         unix_ms: u64,
@@ -211,9 +217,9 @@ pub enum Response {
     Claimed(Vec<Claimed<TaskView>>),
     Task(Box<TaskView>),
     Page(TaskPage),
-    /// A page of queues, and where the next page begins.
+    /// A page of queues and the cursor of the next page.
     Queues(Vec<Encoded<v1::ListedQueue>>, Option<QueueCursor>),
-    /// A write that has only acquired a record, and what is left of the lease.
+    /// The outcome of a lone acquire, with the remaining lease time.
     Acquired {
         written: WriteResult,
         lease_ms: u64,
@@ -221,9 +227,9 @@ pub enum Response {
 }
 
 impl Response {
-    /// Returns the carried fields of each task in the answer, in order.
+    /// Returns the carried fields of each task in the response, in order.
     pub fn carried(&self) -> Vec<Carried> {
-        let of = |shown: &TaskView| shown.carried.clone();
+        let of = |view: &TaskView| view.carried.clone();
         match self {
             Response::Claimed(tasks) => tasks.iter().map(|one| of(&one.task)).collect(),
             Response::Task(task) => vec![of(task)],
@@ -236,7 +242,7 @@ impl Response {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Schedules {
     pub schedules: Vec<ScheduleRow>,
-    /// The name with which the next page begins.
+    /// The first name of the next page.
     pub next: Option<Name>,
 }
 
@@ -245,38 +251,37 @@ pub struct MemberView {
     pub id: u64,
     pub name: String,
     pub is_voter: bool,
-    /// `None` if the member did not answer.
-    pub said: Option<MemberFacts>,
+    /// `None` if the member did not respond.
+    pub status: Option<MemberStatus>,
 }
 
-/// The facts that a member tells about itself.
+/// What a member reports about itself.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct MemberFacts {
+pub struct MemberStatus {
     pub leads: bool,
     pub ready: bool,
     pub disk_high_water: bool,
     pub version: String,
     pub applied_index: u64,
-    /// Wall time of the newest state that the member has put into a bucket since it started, as a backup or as
-    /// shipped log; 0 for none.
+    /// Wall time of the newest state that the member has backed up or shipped since it started, or 0.
     pub backup_ms: u64,
 }
 
-/// Records as they were at one moment.
+/// A consistent read of records.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Records {
     pub records: Vec<Record>,
-    /// Whether further records follow on the next page.
+    /// Whether there is another page.
     pub more: bool,
     pub revision: u64,
 }
 
-/// Why a request was not served, in words for its caller.
+/// Why a request failed. The messages are shown to callers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Error {
     #[error("{0}")]
     Rejected(Rejection),
-    /// Nothing was appended, so the request can safely be sent again, to any member.
+    /// Nothing was appended, so the request can safely be retried on any member.
     #[error("{reason}")]
     Unavailable {
         cause: UnavailableCause,
@@ -286,14 +291,13 @@ pub enum Error {
     /// A limit on work in flight was reached. Nothing was appended.
     #[error("limit exceeded: {bound}")]
     Overloaded { bound: String, retry_after_ms: u64 },
-    /// A voter's disk is nearly full. Creates are refused, and settles are not.
+    /// A voter's disk is nearly full. Creates are rejected, but settles still succeed.
     #[error("a voter's disk is nearly full; tasks can still be settled")]
     DiskHighWater,
-    /// An entry was appended, and its outcome is unknown. The same request with the same ids can safely be
-    /// sent again.
+    /// The request may have taken effect. Retrying it with the same ids is safe.
     #[error("{reason}; retry with the same ids")]
     OutcomeUnknown { reason: String },
-    /// The request, or its answer, is larger than members can forward. Nothing was appended.
+    /// The request or its response is too large to forward. Nothing was appended.
     #[error("limit exceeded: {bound}")]
     TooLarge { bound: String },
     #[error(

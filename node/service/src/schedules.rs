@@ -1,5 +1,5 @@
-//! Creates the tasks of schedules. The leader sleeps until the earliest next tick, and computes the one after it with
-//! its own clock. All schedules that are due share an entry, up to the size of a batch.
+//! Runs schedules. The leader sleeps until the earliest tick, creates its task and computes the next tick. Schedules
+//! that are due together share an entry, up to the batch size.
 
 pub mod next_tick;
 
@@ -10,9 +10,9 @@ use prost::Message;
 use taskstore_api::v1;
 
 use self::next_tick::next_tick;
-use super::leading::called;
-use super::request::{Error, ListSchedules, Schedules};
-use super::{Miss, Service};
+use crate::request::{Error, ListSchedules, Schedules};
+use crate::routing::with_caller;
+use crate::{AttemptError, Service};
 use limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX, CALL_MS_MAX};
 use raft::consensus::Role;
 use state::State;
@@ -22,12 +22,12 @@ use state::model::{
     WallTime,
 };
 
-/// Shortest pause between two looks at the schedules, so that many ticks share one entry.
-const LOOK_PAUSE: Duration = Duration::from_millis(20);
-/// Longest sleep between two looks at the schedules. The system clock may jump meanwhile.
+/// The minimum pause between checks, so that many ticks share one entry.
+const BATCH_PAUSE: Duration = Duration::from_millis(20);
+/// Limits the sleep, because the system clock may jump.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
 
-/// Runs as long as the service lives.
+/// Runs until the service is dropped.
 pub async fn run(service: Weak<Service>) {
     let watch = |service: Arc<Service>| (service.consensus.watch_role(), service.state.progress());
     let Some((mut role, mut progress)) = service.upgrade().map(watch) else {
@@ -46,20 +46,20 @@ pub async fn run(service: Weak<Service>) {
             continue;
         };
         let wait_ms = due_ms.map(|due_ms| due_ms.since(WallTime(now.wall_time_ms)));
-        let is_refused = wait_ms == Some(0) && leader.tick(now.wall_time_ms).await.is_err();
+        let has_failed = wait_ms == Some(0) && leader.tick(now.wall_time_ms).await.is_err();
         drop(leader);
         let sleep = match wait_ms {
-            Some(0) if is_refused => SLEEP_MAX,
+            Some(0) if has_failed => SLEEP_MAX,
             Some(0) => Duration::ZERO,
             Some(wait_ms) => Duration::from_millis(wait_ms).min(SLEEP_MAX),
             None => SLEEP_MAX,
         };
         tokio::select! {
             () = tokio::time::sleep(sleep) => {}
-            changed = progress.changed(), if !is_refused => if changed.is_err() { return },
+            changed = progress.changed(), if !has_failed => if changed.is_err() { return },
             changed = role.changed() => if changed.is_err() { return },
         }
-        tokio::time::sleep(LOOK_PAUSE).await;
+        tokio::time::sleep(BATCH_PAUSE).await;
     }
 }
 
@@ -69,16 +69,20 @@ impl Service {
         mut change: ScheduleChange,
         by: Option<&Caller>,
         deadline: Instant,
-    ) -> Result<Outcome, Miss> {
+    ) -> Result<Outcome, AttemptError> {
         if let ScheduleChange::Set(set) = &mut change {
-            let now_ms = self.clock.stamp().ok_or(Miss::NotHere)?.wall_time_ms;
+            let now_ms = self
+                .clock
+                .stamp()
+                .ok_or(AttemptError::NotLeader)?
+                .wall_time_ms;
             set.next_ms = after(&schedule(&set.definition), now_ms, now_ms);
         }
-        let command = called(Command::Schedule(change), by);
+        let command = with_caller(Command::Schedule(change), by);
         self.write(&command, deadline).await
     }
 
-    /// Creates the task of a schedule beside those of its ticks.
+    /// Creates an extra task for a schedule, without affecting its ticks.
     pub(super) async fn run_schedule(
         &self,
         namespace: &Name,
@@ -86,16 +90,16 @@ impl Service {
         id: &TaskId,
         by: Option<&Caller>,
         deadline: Instant,
-    ) -> Result<Outcome, Miss> {
+    ) -> Result<Outcome, AttemptError> {
         self.confirm(deadline).await?;
         let row = self.state.read(|state| {
-            for right in [Permission::Manage, Permission::Create] {
-                state.check_schedule_of(by, right, namespace, name)?;
+            for permission in [Permission::Manage, Permission::Create] {
+                state.check_schedule_of(by, permission, namespace, name)?;
             }
             let row = state.schedule(namespace, name).cloned();
             row.ok_or_else(|| Rejection::ScheduleNotFound { name: name.clone() })
         });
-        let row = row.map_err(|refusal| Miss::Final(Error::Rejected(refusal)))?;
+        let row = row.map_err(|rejection| AttemptError::Final(Error::Rejected(rejection)))?;
         let schedule = schedule(&row.definition);
         let create = CreateTasks {
             namespace: namespace.clone(),
@@ -105,7 +109,7 @@ impl Service {
         self.write(&Command::CreateTasks(create), deadline).await
     }
 
-    /// Returns whether a change may add rows to the store. A schedule that is there can be paused on a full disk, too.
+    /// Whether a change may add rows. An existing schedule can be paused even when the disk is full.
     pub(super) fn may_grow_by(&self, change: &ScheduleChange) -> bool {
         match change {
             ScheduleChange::Set(set) => {
@@ -117,7 +121,7 @@ impl Service {
         }
     }
 
-    /// Returns a page of schedules. Those that the caller may not see are left out, so the page may be short.
+    /// Omits schedules that the caller may not read, so the page may be short.
     pub(super) fn list_schedules(&self, list: &ListSchedules, by: Option<&Caller>) -> Schedules {
         let (count, bytes) = (list.page_size as usize, BATCH_BYTES_MAX);
         let (schedules, next) = self
@@ -126,25 +130,25 @@ impl Service {
         Schedules { schedules, next }
     }
 
-    /// Creates the tasks of schedules that are due, as any other create: it waits for its turn in a log that is nearly
-    /// full, and is refused while the disk of a voter is.
-    async fn tick(&self, now_ms: u64) -> Result<(), Miss> {
+    /// Creates the tasks of due schedules. Like any create, this is throttled when the log is nearly full, and rejected
+    /// when a voter's disk is.
+    async fn tick(&self, now_ms: u64) -> Result<(), AttemptError> {
         let (count, bytes) = (BATCH_ITEMS_MAX, BATCH_BYTES_MAX);
         let due = self
             .state
             .read(|state| state.due_schedules(now_ms, count, bytes));
-        // The next tick on a rare day, such as 29 February, takes a while to find, and many schedules can have one.
+        // Finding a rare date such as 29 February is slow, and many schedules may use one.
         let ticks = tokio::task::spawn_blocking(move || {
             let ticks = due.into_iter();
             let ticks = ticks.map(|(namespace, row)| tick_of(namespace, &row, now_ms));
             ticks.collect::<Vec<ScheduleTick>>()
         });
-        let ticks = ticks.await.map_err(|_| Miss::NotHere)?;
+        let ticks = ticks.await.map_err(|_| AttemptError::NotLeader)?;
         if ticks.is_empty() {
             return Ok(());
         }
         let deadline = Instant::now() + Duration::from_millis(CALL_MS_MAX);
-        let change = match self.gate.level() {
+        let change = match self.level_gate.level() {
             ..5 => ScheduleChange::Tick(ticks),
             5.. => ScheduleChange::TickAll(ticks),
         };
@@ -153,14 +157,14 @@ impl Service {
     }
 }
 
-/// Returns what a leader proposes for a schedule that is due.
+/// Builds the tick that the leader proposes for a due schedule.
 pub fn tick_of(namespace: Name, row: &ScheduleRow, now_ms: u64) -> ScheduleTick {
     let schedule = schedule(&row.definition);
     let next_ms = after(&schedule, row.next_ms.0, now_ms);
     let queue = queue_of(&schedule);
     let tasks = match row.next_ms <= WallTime(now_ms) {
         true => vec![task_of(schedule, &row.task_id(row.next_ms))],
-        // The clock was set back since the tick was computed, so the tick is still to come.
+        // The clock was set back after the tick was computed, so it is not due yet.
         false => Vec::new(),
     };
     ScheduleTick {

@@ -1,22 +1,21 @@
-//! Decides when to cut a snapshot, and what to purge from the log after that. openraft's own policy is off,
-//! because an error in it ends the node, and a full disk must only delay a snapshot.
+//! Takes snapshots and purges the log. openraft's own policy is disabled: it treats a snapshot error as fatal, while a
+//! full disk should only delay a snapshot.
 //!
-//! A snapshot is due when the log after the newest one exceeds max(256 MiB, half the state), or a quarter of
-//! the log's budget if that is less.
+//! A snapshot is due when the log since the last one exceeds max(256 MiB, half the state), or a quarter of the log's
+//! budget if that is less.
 //!
-//! The newest half of the log's budget always stays. Its disk space is reserved anyway, and a follower that
-//! lags or a bucket that was away finds the entries that it needs, on any member and after any restart.
-//! Entries after the older of the two kept snapshots also stay. So do entries that this member has not
-//! shipped yet, as long as there is room. Once the log is nearly full, only its newest half and the entries
-//! after the newest snapshot stay.
+//! The newest half of the log's budget is always retained. Its disk space is preallocated anyway, and it lets a lagging
+//! follower or log shipping catch up from any member, even after a restart. Entries after the older of the two retained
+//! snapshots are also kept, as are unshipped entries while there is space. A nearly full log keeps only its newest half
+//! and the entries after the newest snapshot.
 //!
-//! A leader also keeps what a lagging follower needs, but only until 70 % of the log's room is used. From then on a
-//! follower that lacks older entries than the log may keep gets a snapshot, so that clients can go on to write.
+//! A leader also retains entries for a lagging follower, until the log is 70% full. After that the follower gets a
+//! snapshot, so that clients can keep writing.
 //!
-//! Creates can come faster than snapshots free the log. From the moment that a snapshot is due, they share what is left
-//! until it is there.
+//! Creates can fill the log faster than snapshots free it. While a snapshot is due, they are throttled so that the
+//! remaining space lasts until it is written.
 
-mod rules;
+mod policy;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,7 +24,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
 
-use self::rules::{due, has_room, is_outgrown, left_for_creates, pace, purge_upto};
+use self::policy::{can_retain, create_rate, due, has_state_shrunk, left_for_creates, purge_upto};
 use crate::metrics::Metrics;
 use raft::consensus::Consensus;
 use raft::transport::peers::Peers;
@@ -34,35 +33,45 @@ use storage::log_store::LogStore;
 use storage::snapshot::SnapshotHandle;
 use storage::store::Store;
 
-/// How often the job checks whether a snapshot or a purge is due, while the log does not grow.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// Pauses after a failure. Each is twice as long as the last one.
+/// How often to check for a due snapshot or purge while the log is not growing.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Exponential backoff after a failed snapshot.
 const RETRY_AFTER_MIN: Duration = Duration::from_secs(1);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
 
-/// The newest snapshot. It is an older one if nothing was applied since.
-type Cut = Result<SnapshotHandle, String>;
+/// The newest snapshot, which is an existing one if nothing has been applied since.
+type SnapshotResult = Result<SnapshotHandle, SnapshotError>;
 
-/// Orders snapshots from the snapshot job.
-#[derive(Clone)]
-pub struct Snapshots {
-    orders: mpsc::Sender<oneshot::Sender<Cut>>,
-    held_behind: Arc<AtomicU64>,
+#[derive(Debug, thiserror::Error)]
+pub enum SnapshotError {
+    #[error("the member is stopping")]
+    Stopping,
+    #[error("no entry has been applied yet")]
+    NothingApplied,
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
 }
 
-/// Keeps the log entries that still have to be shipped, as far as there is room, until it is dropped.
-pub struct Hold(Arc<AtomicU64>);
+/// The handle of the snapshot job.
+#[derive(Clone)]
+pub struct Snapshots {
+    requests: mpsc::Sender<oneshot::Sender<SnapshotResult>>,
+    retained_after: Arc<AtomicU64>,
+}
 
-impl Hold {
-    /// Keeps the entries after `index`. `u64::MAX` keeps none.
-    pub fn behind(&self, index: u64) {
+/// Retains unshipped log entries, space permitting, until it is dropped.
+pub struct LogHold(Arc<AtomicU64>);
+
+impl LogHold {
+    /// Retains the entries after `index`. `u64::MAX` retains none.
+    pub fn retain_after(&self, index: u64) {
         self.0.store(index, Ordering::Relaxed);
     }
 }
 
-impl Drop for Hold {
+impl Drop for LogHold {
     fn drop(&mut self) {
-        self.behind(u64::MAX);
+        self.retain_after(u64::MAX);
     }
 }
 
@@ -75,8 +84,8 @@ impl Snapshots {
         peers: Arc<Peers>,
         metrics: Arc<Metrics>,
     ) -> Snapshots {
-        let (orders, incoming) = mpsc::channel(1);
-        let held_behind = Arc::new(AtomicU64::new(u64::MAX));
+        let (requests, incoming) = mpsc::channel(1);
+        let retained_after = Arc::new(AtomicU64::new(u64::MAX));
         tokio::spawn(
             Job {
                 consensus,
@@ -84,7 +93,7 @@ impl Snapshots {
                 log,
                 peers,
                 metrics,
-                held_behind: held_behind.clone(),
+                retained_after: retained_after.clone(),
                 retry_after: RETRY_AFTER_MIN,
                 not_before: Instant::now(),
                 due_since: None,
@@ -93,25 +102,24 @@ impl Snapshots {
             .run(incoming),
         );
         Snapshots {
-            orders,
-            held_behind,
+            requests,
+            retained_after,
         }
     }
 
-    /// Returns a hold for the shipping of the log. Only one may be in use at a time.
-    pub fn hold(&self) -> Hold {
-        Hold(self.held_behind.clone())
+    /// Returns the hold for log shipping. Only one may exist at a time.
+    pub fn hold(&self) -> LogHold {
+        LogHold(self.retained_after.clone())
     }
 
-    /// Cuts a snapshot now. Returns it once it is durable.
-    pub async fn cut_now(&self) -> Cut {
-        let (reply, cut) = oneshot::channel();
-        self.orders
+    /// Takes a snapshot now, and returns once it is durable.
+    pub async fn take_now(&self) -> SnapshotResult {
+        let (reply, snapshot) = oneshot::channel();
+        self.requests
             .send(reply)
             .await
-            .map_err(|_| "the member is stopping".to_string())?;
-        cut.await
-            .map_err(|_| "the member is stopping".to_string())?
+            .map_err(|_| SnapshotError::Stopping)?;
+        snapshot.await.map_err(|_| SnapshotError::Stopping)?
     }
 }
 
@@ -121,26 +129,25 @@ struct Job {
     log: LogStore,
     peers: Arc<Peers>,
     metrics: Arc<Metrics>,
-    held_behind: Arc<AtomicU64>,
+    retained_after: Arc<AtomicU64>,
     retry_after: Duration,
     not_before: Instant,
-    /// Since when a snapshot is due.
     due_since: Option<Instant>,
-    /// How long it took to cut the last snapshot that was due, without the attempts that failed.
+    /// The duration of the last automatic snapshot, excluding failed attempts.
     took: Duration,
 }
 
-/// Says when to look at the log: once a second, and whenever another percent of it is in use.
-struct Look {
+/// Fires once a second, and whenever the log's usage changes by a percent.
+struct CheckTrigger {
     tick: Interval,
     used_percent: watch::Receiver<u64>,
 }
 
-impl Look {
-    fn at(log: &LogStore) -> Look {
-        let mut tick = interval(LOOK_EVERY);
+impl CheckTrigger {
+    fn at(log: &LogStore) -> CheckTrigger {
+        let mut tick = interval(CHECK_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Look {
+        CheckTrigger {
             tick,
             used_percent: log.watch_used_percent(),
         }
@@ -155,31 +162,31 @@ impl Look {
 }
 
 impl Job {
-    async fn run(mut self, mut incoming: mpsc::Receiver<oneshot::Sender<Cut>>) {
+    async fn run(mut self, mut incoming: mpsc::Receiver<oneshot::Sender<SnapshotResult>>) {
         tokio::spawn(verify(self.store.clone()));
-        let mut look = Look::at(&self.log);
+        let mut trigger = CheckTrigger::at(&self.log);
         loop {
             tokio::select! {
-                order = incoming.recv() => {
-                    let Some(reply) = order else { return };
-                    // Creates share the log during this cut, too.
+                request = incoming.recv() => {
+                    let Some(reply) = request else { return };
+                    // Throttle creates during a requested snapshot too.
                     self.due_since.get_or_insert_with(Instant::now);
-                    let cut = self.cut_purging(&mut look).await;
-                    if cut.is_ok() {
+                    let snapshot = self.snapshot_while_purging(&mut trigger).await;
+                    if snapshot.is_ok() {
                         self.due_since = None;
                         self.log.budget().set_stuck(false);
                     }
-                    let _ = reply.send(cut);
+                    let _ = reply.send(snapshot);
                     self.free_log().await;
                 }
-                () = look.next() => {
+                () = trigger.next() => {
                     let since = self.due_since.unwrap_or_else(Instant::now);
                     self.due_since = self.is_due().then_some(since);
                     if self.due_since.is_none() {
                         self.log.budget().set_stuck(false);
                     }
                     if self.due_since.is_some() && Instant::now() >= self.not_before {
-                        self.try_cut(&mut look).await;
+                        self.try_snapshot(&mut trigger).await;
                     }
                     self.free_log().await;
                 }
@@ -199,67 +206,64 @@ impl Job {
         let now = |state: &State| (state.payload_bytes(), state.estimated_snapshot_bytes());
         let (payload_bytes, now_bytes) = self.store.read(now);
         let is_short = !disk.has_space_for(payload_bytes);
-        due(self.behind_bytes(), state_bytes, disk.usable_bytes)
-            || is_short && is_outgrown(state_bytes, now_bytes)
+        due(self.bytes_since_snapshot(), state_bytes, disk.usable_bytes)
+            || is_short && has_state_shrunk(state_bytes, now_bytes)
     }
 
-    /// Returns how much log follows the newest snapshot.
-    fn behind_bytes(&self) -> u64 {
+    fn bytes_since_snapshot(&self) -> u64 {
         let newest = self.store.snapshots().newest();
         let next = newest.map_or(0, |newest| newest.position().index + 1);
         self.log.bytes_from(next)
     }
 
-    async fn try_cut(&mut self, look: &mut Look) {
+    async fn try_snapshot(&mut self, trigger: &mut CheckTrigger) {
         let begun = Instant::now();
-        let cut = self.cut_purging(look).await;
-        self.log.budget().set_stuck(cut.is_err());
-        match cut {
+        let snapshot = self.snapshot_while_purging(trigger).await;
+        self.log.budget().set_stuck(snapshot.is_err());
+        match snapshot {
             Ok(_) => {
                 self.retry_after = RETRY_AFTER_MIN;
                 self.due_since = None;
                 self.took = begun.elapsed();
             }
-            Err(reason) => {
-                tracing::warn!(reason, retry_after = ?self.retry_after, "snapshot failed; will retry");
+            Err(error) => {
+                tracing::warn!(%error, retry_after = ?self.retry_after, "snapshot failed; will retry");
                 self.not_before = Instant::now() + self.retry_after;
-                self.retry_after = longer(self.retry_after);
+                self.retry_after = next_backoff(self.retry_after);
             }
         }
     }
 
-    /// Cuts a snapshot and purges the log meanwhile. The log grows while a large state is written, and must
-    /// not be full before that is done.
-    async fn cut_purging(&self, look: &mut Look) -> Cut {
-        let mut cut = std::pin::pin!(self.cut());
+    /// Keeps purging while the snapshot is written, because the log could fill up before a large one completes.
+    async fn snapshot_while_purging(&self, trigger: &mut CheckTrigger) -> SnapshotResult {
+        let mut snapshot = std::pin::pin!(self.snapshot());
         loop {
             tokio::select! {
-                cut = &mut cut => return cut,
-                () = look.next() => self.free_log().await,
+                snapshot = &mut snapshot => return snapshot,
+                () = trigger.next() => self.free_log().await,
             }
         }
     }
 
-    async fn cut(&self) -> Cut {
-        let cut = self
+    async fn snapshot(&self) -> SnapshotResult {
+        let snapshot = self
             .store
             .cut_snapshot(|log_id| self.log.flushed(log_id))
-            .await
-            .map_err(|error| error.to_string())?;
-        if let Some(cut) = cut {
+            .await?;
+        if let Some(snapshot) = snapshot {
             self.metrics.snapshots.inc();
-            // The engine does not cut snapshots itself. It only learns of the finished file.
-            let index = cut.position().index;
+            // openraft does not take snapshots itself, so register the finished file.
+            let index = snapshot.position().index;
             self.consensus.learn_of_snapshot(index).await;
         }
         self.purge().await;
         self.store
             .snapshots()
             .newest()
-            .ok_or_else(|| "nothing is applied yet".to_string())
+            .ok_or(SnapshotError::NothingApplied)
     }
 
-    /// Purges the log, and lets creates share what is left of it while a snapshot is due.
+    /// Purges the log, and throttles creates while a snapshot is due.
     async fn free_log(&self) {
         self.purge().await;
         let Ok(disk) = self.log.disk() else {
@@ -270,11 +274,14 @@ impl Job {
             (None, false) => return budget.set_pace(None),
             (since, _) => since.map_or(Duration::ZERO, |at| at.elapsed()),
         };
-        let left = left_for_creates(disk, self.behind_bytes(), budget.creates_bytes_max());
-        budget.set_pace(Some(pace(left, since, self.took)));
+        let left = left_for_creates(
+            disk,
+            self.bytes_since_snapshot(),
+            budget.creates_bytes_max(),
+        );
+        budget.set_pace(Some(create_rate(left, since, self.took)));
     }
 
-    /// Purges the log entries that nobody needs.
     async fn purge(&self) {
         let Ok(disk) = self.log.disk() else {
             return;
@@ -287,18 +294,18 @@ impl Job {
             .map(|position| position.index)
             .collect();
         let newest_half = || self.log.index_within(disk.usable_bytes / 2);
-        let shipped = self.held_behind.load(Ordering::Relaxed);
-        let held_behind = self.peers.lagging().needed_behind().min(shipped);
-        if let Some(upto) = purge_upto(&kept, disk, newest_half, held_behind) {
+        let shipped = self.retained_after.load(Ordering::Relaxed);
+        let retained_after = self.peers.lagging().needed_behind().min(shipped);
+        if let Some(upto) = purge_upto(&kept, disk, newest_half, retained_after) {
             self.consensus.purge(upto).await;
-            if !has_room(disk) {
+            if !can_retain(disk) {
                 self.peers.lagging().leave_behind(upto);
             }
         }
     }
 }
 
-/// Verifies the kept snapshots, because a start has checked only the one that it loaded.
+/// Verifies all retained snapshots. Startup only verifies the one that it loads.
 async fn verify(store: Arc<Store>) {
     let verified = tokio::task::spawn_blocking(move || store.snapshots().verify());
     if let Ok(Err(error)) = verified.await {
@@ -306,7 +313,7 @@ async fn verify(store: Arc<Store>) {
     }
 }
 
-fn longer(retry_after: Duration) -> Duration {
+fn next_backoff(retry_after: Duration) -> Duration {
     (retry_after * 2).min(RETRY_AFTER_MAX)
 }
 
@@ -315,9 +322,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failing_cut_waits_twice_as_long_each_time_up_to_a_minute() {
+    fn failed_snapshots_back_off_exponentially_up_to_a_minute() {
         let waits: Vec<u64> =
-            std::iter::successors(Some(RETRY_AFTER_MIN), |wait| Some(longer(*wait)))
+            std::iter::successors(Some(RETRY_AFTER_MIN), |wait| Some(next_backoff(*wait)))
                 .take(8)
                 .map(|wait| wait.as_secs())
                 .collect();

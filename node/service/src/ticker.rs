@@ -1,23 +1,23 @@
-//! Proposes a tick when something is due. The leader sleeps until the earliest deadline of the state, and
-//! writes no entry while nothing is due.
+//! Drives the state's timers. The leader sleeps until the earliest deadline and then proposes a tick, so an idle store
+//! writes nothing.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::clock::Clock;
-use super::proposer::Proposer;
+use crate::clock::Clock;
+use crate::proposer::Proposer;
 use raft::consensus::{Consensus, Role};
 use state::commands::Command;
 use state::model::{LeaseTime, WallTime};
 use storage::store::Store;
 
-/// Shortest pause between two ticks, so that many deadlines share one entry.
+/// The minimum pause between ticks, so that many deadlines share one entry.
 const TICK_PAUSE: Duration = Duration::from_millis(20);
-/// Longest sleep. It is limited because the system clock may jump meanwhile.
+/// Limits the sleep, because the system clock may jump.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
 
-/// Runs until the engine ends. The clock that stamps entries also decides what is due, so every proposed tick
-/// changes something.
+/// Runs until Raft shuts down. Deadlines are compared with the clock that timestamps entries, so every tick has an
+/// effect.
 pub async fn run(consensus: Consensus, state: Arc<Store>, clock: Clock, proposer: Proposer) {
     let mut role = consensus.watch_role();
     let mut progress = state.progress();
@@ -29,7 +29,7 @@ pub async fn run(consensus: Consensus, state: Arc<Store>, clock: Clock, proposer
         let due = progress.borrow_and_update().deadlines;
         let applied_ms = state.read(|state| state.wall_time_ms());
         let Some(now) = clock.stamp() else { continue };
-        // Waits are counted from the state's clock, so a tick has to set that back, too.
+        // Delays are measured from the state's clock, so a tick must set that back too.
         let is_set_back = now.wall_time_ms < applied_ms;
         let lease = due
             .lease_time_ms

@@ -8,7 +8,7 @@
 //! read ──────▶ query ─────▶ store
 //! ```
 //!
-//! Imports run one direction: `commands` ▶ `query` ▶ `store` ▶ `index` ▶ `queue` ▶ `format` ▶ `legacy` ▶ `model`.
+//! Dependencies run one way: `commands` ▶ `query` ▶ `store` ▶ `index` ▶ `queue` ▶ `format` ▶ `legacy` ▶ `model`.
 
 pub mod commands;
 pub mod format;

@@ -1,4 +1,4 @@
-//! Checks single fields of what callers ask for. Each error names the field and its limit.
+//! Validates request fields. Each error names the field and its constraint.
 
 use crate::model::{Key, Malformed, Name, TaskId};
 use limits::NOT_BEFORE_AHEAD_MS_MAX;
@@ -7,16 +7,16 @@ use limits::NOT_BEFORE_AHEAD_MS_MAX;
 #[allow(unused_variables)]
 mod v1;
 
-/// A time before March 1973 is a mistake: seconds were given, or a duration.
+/// A time before March 1973 is a mistake: it is in seconds, or it is a duration.
 const TIME_MS_MIN: u64 = 100_000_000_000;
 
-/// The mark where a text was shortened.
-const CUT: &str = "\n[…]\n";
+/// Replaces the middle of a shortened text.
+const ELLIPSIS: &str = "\n[…]\n";
 
-/// The fields of the request itself.
+/// The top-level fields of a request.
 pub const REQUEST: Fields = Fields::Request;
 
-/// The place of a message in a request, which errors name. An empty name of a field state_now for the message itself.
+/// The path of a message within a request, for errors. An empty field name refers to the message itself.
 #[derive(Debug, Clone, Copy)]
 pub enum Fields {
     Request,
@@ -24,17 +24,17 @@ pub enum Fields {
     Item(&'static str, usize),
 }
 
-/// A message whose fields have bounds in the `.proto` files.
+/// A message whose fields have constraints in the `.proto` files.
 pub trait Bounded {
-    /// Checks these bounds, also those of the messages within.
+    /// Checks the constraints, including those of nested messages.
     fn check(&self, at: Fields) -> Result<(), Invalid>;
 }
 
-/// A field that breaks a rule.
+/// A field that violates a constraint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Invalid {
     pub field: String,
-    /// The rule, worded to follow the name of the field.
+    /// The constraint, worded to follow the field's name.
     pub bound: String,
     pub is_too_large: bool,
 }
@@ -51,8 +51,8 @@ pub fn each<T, U, E>(
 }
 
 impl Fields {
-    /// Returns the place of the item in its list, and 0 for a message that is in no list.
-    pub fn place(self) -> usize {
+    /// The item's index in its list, or 0 if the message is not in a list.
+    pub fn index(self) -> usize {
         match self {
             Fields::Item(_, index) => index,
             Fields::Request | Fields::Member(_) => 0,
@@ -98,7 +98,7 @@ impl Fields {
         self.parsed(name, Key::parse(text))
     }
 
-    /// Checks the id of a task that is to be created. Older tasks may have the two ids that are refused here.
+    /// Checks the id of a new task. Existing tasks may have the two ids that are rejected here.
     pub fn new_task_id(self, text: &str) -> Result<TaskId, Invalid> {
         match text {
             "." | ".." => {
@@ -109,7 +109,7 @@ impl Fields {
         }
     }
 
-    /// Checks a free text of one line, which may be empty.
+    /// Checks a single-line string, which may be empty.
     fn text(self, name: &str, text: &str, bytes_max: usize) -> Result<(), Invalid> {
         if text.len() <= bytes_max && !text.chars().any(char::is_control) {
             return Ok(());
@@ -151,7 +151,7 @@ impl Fields {
         }
     }
 
-    /// Checks a time since 1970. 0 is accepted and state_now for now, and so does every time of the last decades.
+    /// Checks a Unix time in milliseconds. 0 and times in the past mean now.
     pub fn time_ms(self, name: &str, value: u64, now_ms: u64) -> Result<(), Invalid> {
         if value == 0 || value >= TIME_MS_MIN {
             let latest_ms = now_ms.saturating_add(NOT_BEFORE_AHEAD_MS_MAX);
@@ -165,7 +165,7 @@ impl Fields {
         Err(self.invalid(name, bound))
     }
 
-    /// Checks a number for which 0 state_now for a default.
+    /// Checks a number for which 0 selects the default.
     fn within(self, name: &str, value: u64, min: u64, max: u64) -> Result<(), Invalid> {
         if value == 0 || (min..=max).contains(&value) {
             return Ok(());
@@ -175,27 +175,27 @@ impl Fields {
     }
 }
 
-/// Returns the start and the end of a text that is too long: some languages put what happened first, others last.
+/// Cuts out the middle of a long text: some languages put the cause first in a stack trace, and others last.
 pub fn shortened(text: String, bytes_max: usize) -> String {
     if text.len() <= bytes_max {
         return text;
     }
-    let room = bytes_max - CUT.len();
-    let start = text.floor_char_boundary(room / 4 * 3);
-    let end = text.ceil_char_boundary(text.len() - (room - start));
-    format!("{}{CUT}{}", &text[..start], &text[end..])
+    let available = bytes_max - ELLIPSIS.len();
+    let start = text.floor_char_boundary(available / 4 * 3);
+    let end = text.ceil_char_boundary(text.len() - (available - start));
+    format!("{}{ELLIPSIS}{}", &text[..start], &text[end..])
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn said(invalid: Invalid) -> String {
+    fn message(invalid: Invalid) -> String {
         format!("{} {}", invalid.field, invalid.bound)
     }
 
     #[test]
-    fn a_field_is_named_by_its_place() {
+    fn errors_name_the_field_path() {
         let field = |fields: Fields, name| fields.invalid(name, "").field;
         assert_eq!(field(REQUEST, "queue"), "queue");
         let fields = each("tasks", [(), ()], |at, ()| Ok::<_, Invalid>(at)).unwrap();
@@ -205,21 +205,21 @@ mod tests {
     }
 
     #[test]
-    fn a_time_in_seconds_is_refused_with_the_same_time_in_milliseconds() {
+    fn a_time_in_seconds_is_rejected_with_a_hint() {
         let now_ms = 1_700_000_000_123;
         let check = |value| REQUEST.time_ms("t", value, now_ms);
         for good in [0, TIME_MS_MIN, now_ms, now_ms + NOT_BEFORE_AHEAD_MS_MAX] {
             assert_eq!(check(good), Ok(()));
         }
         for (bad, words) in [
+            (1_700_003_600, "1700003600 is in seconds; use 1700003600000"),
             (
-                1_700_003_600,
-                "1700003600 is a time in seconds; write 1700003600000",
+                60_000,
+                "60000 is too small; the current time is 1700000000123",
             ),
-            (60_000, "60000 is no such time; now is 1700000000123"),
             (now_ms * 1_000, "must be 0 to 2015360000123"),
         ] {
-            let detail = said(check(bad).unwrap_err());
+            let detail = message(check(bad).unwrap_err());
             assert!(detail.contains(words), "{detail}");
         }
     }
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn bounds_are_kept_at_their_edges() {
+    fn limits_are_inclusive() {
         assert!(REQUEST.text("f", &"é".repeat(2), 4).is_ok());
         assert!(
             REQUEST.text("f", &"é".repeat(3), 4).is_err(),
@@ -255,7 +255,7 @@ mod tests {
         assert!(REQUEST.items("f", 5, 4).unwrap_err().is_too_large);
         let is_within = [0, 1, 2, 4, 5].map(|value| REQUEST.within("f", value, 2, 4).is_ok());
         assert_eq!(is_within, [true, false, true, true, false]);
-        let detail = said(REQUEST.at_most("f", 5u32, 4).unwrap_err());
-        assert_eq!(detail, "f must be 0 to 4, and is 5");
+        let detail = message(REQUEST.at_most("f", 5u32, 4).unwrap_err());
+        assert_eq!(detail, "f must be 0 to 4, got 5");
     }
 }

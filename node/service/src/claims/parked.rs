@@ -1,14 +1,14 @@
-//! The claims that wait in memory, in the order of their arrival.
+//! Parked claims, indexed by arrival, queue and deadline.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use super::granted::ClaimKey;
+use super::grant::ClaimKey;
 use super::{QueueKey, Waiter};
 
 #[derive(Default)]
 pub struct Parked {
-    /// The claims by the order of their arrival.
+    /// Keyed by arrival order.
     waiters: BTreeMap<u64, Waiter>,
     by_queue: BTreeMap<QueueKey, BTreeSet<u64>>,
     by_deadline: BTreeSet<(Instant, u64)>,
@@ -54,7 +54,7 @@ impl Parked {
     }
 
     /// Removes a claim whose deadline has passed.
-    pub fn take_late(&mut self, now: Instant) -> Option<Waiter> {
+    pub fn take_expired(&mut self, now: Instant) -> Option<Waiter> {
         let (at, id) = self.by_deadline.first().copied()?;
         (at <= now).then(|| self.remove(id)).flatten()
     }
@@ -68,7 +68,7 @@ impl Parked {
         self.take_if(|waiter| waiter.call.claim() == claim)
     }
 
-    /// Removes the claims whose callers are gone.
+    /// Removes the claims whose callers have disconnected.
     pub fn sweep(&mut self) {
         drop(self.take_if(|waiter| waiter.reply.is_closed()));
     }

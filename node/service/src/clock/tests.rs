@@ -1,11 +1,11 @@
-//! Tests the clocks with a machine whose time the test moves.
+//! Tests the clocks with simulated time.
 
 use super::*;
 
 const START: u64 = 1_700_000_000_000;
 const HOUR: u64 = 3_600_000;
 
-/// The clocks of a member that has just started. The test moves them.
+/// The clocks of a member that has just started.
 struct Rig {
     clocks: Clocks,
     now: Duration,
@@ -24,7 +24,7 @@ impl Rig {
         }
     }
 
-    /// Lets time pass on both clocks of the machine.
+    /// Advances the monotonic and system clocks.
     fn pass(&mut self, ms: u64) {
         self.now += Duration::from_millis(ms);
         self.system_ms += ms;
@@ -42,14 +42,14 @@ impl Rig {
     fn refused_ms(&self) -> u64 {
         let ahead = self
             .clocks
-            .refused
-            .map_or(Duration::ZERO, |step| step.ahead);
+            .ignored_jump
+            .map_or(Duration::ZERO, |jump| jump.ahead);
         ahead.as_millis() as u64
     }
 }
 
 #[test]
-fn lease_time_continues_from_the_state_and_counts_time_in_office() {
+fn lease_time_resumes_from_the_state_and_advances_while_leading() {
     let mut rig = Rig::new();
     rig.applied.lease_time_ms = 5_000;
     assert_eq!(rig.sample(None), None);
@@ -66,7 +66,7 @@ fn lease_time_continues_from_the_state_and_counts_time_in_office() {
 }
 
 #[test]
-fn a_paused_process_counts_a_second_at_most() {
+fn a_paused_process_adds_at_most_one_second() {
     let mut rig = Rig::new();
     rig.lead();
     rig.pass(30_000);
@@ -74,11 +74,11 @@ fn a_paused_process_counts_a_second_at_most() {
 }
 
 #[test]
-fn a_leader_whom_nobody_hears_counts_nothing() {
+fn lease_time_pauses_without_a_quorum() {
     let mut rig = Rig::new();
     rig.lead();
-    for is_alone in [false, true, true, true, false] {
-        rig.clocks.is_alone = is_alone;
+    for is_isolated in [false, true, true, true, false] {
+        rig.clocks.is_isolated = is_isolated;
         rig.pass(250);
         rig.lead();
     }
@@ -86,7 +86,7 @@ fn a_leader_whom_nobody_hears_counts_nothing() {
 }
 
 #[test]
-fn thirty_seconds_of_silence_count_as_thirty_when_sampled() {
+fn regular_sampling_loses_no_lease_time() {
     let mut rig = Rig::new();
     rig.lead();
     for _ in 0..120 {
@@ -97,7 +97,7 @@ fn thirty_seconds_of_silence_count_as_thirty_when_sampled() {
 }
 
 #[test]
-fn wall_time_never_goes_back_and_takes_no_step_over_a_minute() {
+fn wall_time_is_monotonic_and_ignores_jumps_over_a_minute() {
     let mut rig = Rig::new();
     rig.applied.wall_time_ms = START + 10_000;
     assert_eq!(rig.lead().wall_time_ms, START + 10_000);
@@ -110,7 +110,7 @@ fn wall_time_never_goes_back_and_takes_no_step_over_a_minute() {
 }
 
 #[test]
-fn a_clock_that_was_ahead_only_at_the_start_is_right_in_office() {
+fn a_clock_that_was_ahead_only_at_startup_does_not_affect_leadership() {
     let mut rig = Rig::new();
     rig.system_ms -= HOUR;
     rig.applied.wall_time_ms = START - 2 * HOUR;
@@ -120,7 +120,7 @@ fn a_clock_that_was_ahead_only_at_the_start_is_right_in_office() {
 
 /// The clock was ahead when an earlier process started, or is set back while this one leads.
 #[test]
-fn from_level_2_on_a_clock_that_is_right_again_is_followed_back() {
+fn wall_time_follows_a_corrected_clock_back_from_level_2() {
     let mut rig = Rig::new();
     rig.applied.may_go_back = true;
     rig.applied.wall_time_ms = START + HOUR;
@@ -135,7 +135,7 @@ fn from_level_2_on_a_clock_that_is_right_again_is_followed_back() {
 }
 
 #[test]
-fn a_step_that_was_seen_while_following_is_not_taken_in_office_either() {
+fn a_jump_seen_as_follower_stays_ignored_as_leader() {
     let mut rig = Rig::new();
     rig.sample(None);
     rig.pass(250);
@@ -147,7 +147,7 @@ fn a_step_that_was_seen_while_following_is_not_taken_in_office_either() {
 }
 
 #[test]
-fn wall_time_loses_nothing_to_samples_while_a_step_is_refused() {
+fn wall_time_does_not_drift_while_a_jump_is_ignored() {
     let mut rig = Rig::new();
     rig.system_ms += HOUR;
     for _ in 0..10_000 {
@@ -158,7 +158,7 @@ fn wall_time_loses_nothing_to_samples_while_a_step_is_refused() {
 }
 
 #[test]
-fn a_clock_that_was_set_back_may_return_to_where_it_belongs() {
+fn a_clock_that_was_set_back_may_be_corrected() {
     let mut rig = Rig::new();
     rig.lead();
     rig.system_ms -= HOUR;
@@ -176,27 +176,27 @@ impl Rig {
     }
 }
 
-/// A machine was paused, and its clock is set right.
+/// A suspended machine resumes, and its clock is corrected.
 #[test]
-fn a_jump_that_lasts_is_believed_once_most_clocks_agree() {
+fn a_persistent_jump_is_accepted_once_a_quorum_agrees() {
     let mut rig = Rig::new();
     rig.lead();
     rig.system_ms += 2 * HOUR;
     for second in 0..30 {
         assert_eq!(rig.lead().wall_time_ms, START + second * 1_000);
-        assert!(!rig.clocks.is_in_doubt());
+        assert!(!rig.clocks.needs_confirmation());
         rig.hear(rig.system_ms);
         rig.pass(1_000);
     }
     assert_eq!(rig.lead().wall_time_ms, START + 30_000);
-    assert!(rig.clocks.is_in_doubt());
+    assert!(rig.clocks.needs_confirmation());
     rig.hear(rig.system_ms);
     assert_eq!(rig.lead().wall_time_ms, START + 2 * HOUR + 30_000);
     assert_eq!(rig.refused_ms(), 0);
 }
 
 #[test]
-fn a_jump_that_other_clocks_have_not_made_stays_refused() {
+fn an_unconfirmed_jump_stays_ignored() {
     let mut rig = Rig::new();
     rig.lead();
     rig.system_ms += 2 * HOUR;
@@ -210,7 +210,7 @@ fn a_jump_that_other_clocks_have_not_made_stays_refused() {
 }
 
 #[test]
-fn a_clock_that_jumps_about_is_not_believed() {
+fn an_erratic_clock_is_not_trusted() {
     let mut rig = Rig::new();
     rig.lead();
     for _ in 0..100 {
@@ -218,12 +218,12 @@ fn a_clock_that_jumps_about_is_not_believed() {
         rig.lead();
         rig.pass(20_000);
         rig.lead();
-        assert!(!rig.clocks.is_in_doubt());
+        assert!(!rig.clocks.needs_confirmation());
     }
 }
 
 #[test]
-fn a_clock_that_was_ahead_at_the_start_gives_in_to_the_others() {
+fn a_clock_that_is_ahead_at_startup_yields_to_the_quorum() {
     let mut rig = Rig::new();
     rig.applied.may_go_back = true;
     rig.sample(None);

@@ -1,4 +1,4 @@
-//! Metrics of single queues: as many as `QUEUES_MEASURED_MAX`, so that the number of series is bounded.
+//! Per-queue metrics, for at most `QUEUES_MEASURED_MAX` queues to bound cardinality.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -20,7 +20,7 @@ impl Queues {
     }
 }
 
-/// Returns the labels that name a queue. Prometheus already uses `namespace` for that of the pod.
+/// The labels of a queue. Prometheus already uses `namespace` for the pod's namespace.
 fn named(view: &ListedQueue) -> [(&str, &str); 2] {
     [
         ("queue_namespace", view.namespace.as_str()),

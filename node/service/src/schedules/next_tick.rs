@@ -1,8 +1,8 @@
-//! When a schedule ticks: at times of the clock in a time zone, as cron says them, or again and again.
+//! Computes a schedule's next tick from a cron expression and time zone, or from a fixed interval.
 //!
-//! Where clocks are changed, each local time counts once: a skipped one right after the change, a repeated one when it
-//! comes first. With `*` or steps in the hour, a schedule ticks whenever a clock on the wall shows such a time. Skipped
-//! times are then not made up for, and repeated ones count twice.
+//! Across daylight saving changes, each local time fires once: a skipped time right after the change, and a repeated
+//! time on its first occurrence. With `*` or a step in the hour field, the schedule follows the wall clock instead:
+//! skipped times do not fire, and repeated times fire twice.
 
 use std::sync::LazyLock;
 
@@ -15,7 +15,7 @@ use taskstore_api::v1;
 use limits::{NOT_BEFORE_AHEAD_MS_MAX, SCHEDULE_EVERY_MS_MIN};
 use state::validate::{Invalid, REQUEST};
 
-/// The zones that this program brings along. Those of the machine differ from image to image, and some lack names.
+/// The bundled time zone database. System databases differ between images, and some are incomplete.
 static ZONES: LazyLock<TimeZoneDatabase> = LazyLock::new(TimeZoneDatabase::bundled);
 
 const FIELDS: [&str; 5] = [
@@ -26,11 +26,11 @@ const FIELDS: [&str; 5] = [
     "a day of the week (0-7 or SUN-SAT)",
 ];
 
-fn wrong<T>(field: &str, bound: impl Into<String>) -> Result<T, Invalid> {
+fn invalid<T>(field: &str, bound: impl Into<String>) -> Result<T, Invalid> {
     Err(REQUEST.invalid(field, bound))
 }
 
-/// Returns the time zone of a schedule.
+/// Looks up a time zone. An empty name means UTC.
 pub fn time_zone(name: &str) -> Option<TimeZone> {
     match name {
         "" => Some(TimeZone::UTC),
@@ -42,15 +42,15 @@ pub fn time_zone(name: &str) -> Option<TimeZone> {
 pub fn next_tick(schedule: &v1::Schedule, tick_ms: u64, after_ms: u64) -> Result<u64, Invalid> {
     let every_ms = schedule.every_ms;
     match (schedule.cron.is_empty(), every_ms) {
-        (true, 0) => wrong("cron", "or every_ms is required"),
+        (true, 0) => invalid("cron", "or every_ms is required"),
         (false, 0) => Cron::parse(&schedule.cron, &schedule.time_zone)?.next(after_ms),
-        (false, _) => wrong("every_ms", "cannot be combined with cron"),
+        (false, _) => invalid("every_ms", "cannot be combined with cron"),
         _ if !schedule.time_zone.is_empty() => {
-            wrong("time_zone", "cannot be combined with every_ms")
+            invalid("time_zone", "cannot be combined with every_ms")
         }
         _ if !(SCHEDULE_EVERY_MS_MIN..=NOT_BEFORE_AHEAD_MS_MAX).contains(&every_ms) => {
             let (min, max) = (SCHEDULE_EVERY_MS_MIN, NOT_BEFORE_AHEAD_MS_MAX);
-            wrong(
+            invalid(
                 "every_ms",
                 format!("must be {min} to {max}, got {every_ms}"),
             )
@@ -63,7 +63,7 @@ pub fn next_tick(schedule: &v1::Schedule, tick_ms: u64, after_ms: u64) -> Result
 }
 
 struct Cron {
-    /// The times of the schedule in local time, read as if the zone were UTC.
+    /// The schedule in local time, parsed as if the zone were UTC.
     fields: Crontab,
     zone: TimeZone,
     follows_clock: bool,
@@ -75,10 +75,10 @@ impl Cron {
         let [_, hour, day, _, weekday] = &mut fields[..] else {
             let bound = "must have five fields, such as 30 2 * * *: minute, hour, day of the month, month and day \
                          of the week";
-            return wrong("cron", bound);
+            return invalid("cron", bound);
         };
         if weekday.contains('L') {
-            return wrong("cron", "must not have L in the day of the week");
+            return invalid("cron", "must not have L in the day of the week");
         }
         // cronexpr does not find the last day of a December.
         let days = day.split(',');
@@ -88,7 +88,7 @@ impl Cron {
         let follows_clock = hour.contains(['*', '/']);
         let Some(zone) = time_zone(zone) else {
             let bound = "must be an IANA time zone, such as Europe/Berlin, got";
-            return wrong("time_zone", format!("{bound} {zone}"));
+            return invalid("time_zone", format!("{bound} {zone}"));
         };
         match parse_crontab(&format!("{} UTC", fields.join(" "))) {
             Ok(fields) => Ok(Cron {
@@ -96,19 +96,19 @@ impl Cron {
                 zone,
                 follows_clock,
             }),
-            Err(_) => wrong("cron", why_malformed(&fields)),
+            Err(_) => invalid("cron", describe_malformed(&fields)),
         }
     }
 
     fn next(&self, after_ms: u64) -> Result<u64, Invalid> {
         let after = Timestamp::from_millisecond(after_ms as i64).ok();
         let next = after.and_then(|after| match self.follows_clock {
-            true => self.next_shown(after),
+            true => self.next_wall_clock(after),
             false => self.next_once(after),
         });
         match next {
             Some(next) => Ok(next.as_millisecond() as u64),
-            None => wrong("cron", "matches no date within the next four years"),
+            None => invalid("cron", "matches no date within the next four years"),
         }
     }
 
@@ -117,7 +117,7 @@ impl Cron {
         Some(self.fields.find_next(after).ok()?.datetime())
     }
 
-    /// Returns the next tick of a schedule for which each local time counts once.
+    /// The next tick if each local time fires once.
     fn next_once(&self, after: Timestamp) -> Option<Timestamp> {
         let mut local = self.zone.to_datetime(after);
         loop {
@@ -125,7 +125,7 @@ impl Cron {
             let moments = self.zone.to_ambiguous_timestamp(local);
             let mut moment = moments.earlier().ok()?;
             if let AmbiguousOffset::Gap { .. } = moments.offset() {
-                // The earlier moment is before the change that skips the local time.
+                // The earlier instant precedes the change that skips this local time.
                 moment = self.zone.following(moment).next()?.timestamp();
             }
             if moment > after {
@@ -134,8 +134,8 @@ impl Cron {
         }
     }
 
-    /// Returns the next tick of a schedule that ticks whenever a clock on the wall shows one of its times.
-    fn next_shown(&self, after: Timestamp) -> Option<Timestamp> {
+    /// The next tick if the schedule follows the wall clock.
+    fn next_wall_clock(&self, after: Timestamp) -> Option<Timestamp> {
         let mut changes = self.zone.following(after);
         let mut offset = self.zone.to_offset(after);
         let mut local = offset.to_datetime(after);
@@ -144,7 +144,7 @@ impl Cron {
             match changes.next() {
                 Some(change) if change.timestamp() <= moment => {
                     offset = change.offset();
-                    // The time that the clock shows right after the change counts, too.
+                    // The local time right after the change can match too.
                     local = offset.to_datetime(change.timestamp()) - 1.second();
                 }
                 _ => return Some(moment),
@@ -153,15 +153,15 @@ impl Cron {
     }
 }
 
-/// Names the field that is at fault.
-fn why_malformed(fields: &[String]) -> String {
-    let is_malformed = |place: &usize| {
+/// Builds an error message that names the invalid field.
+fn describe_malformed(fields: &[String]) -> String {
+    let is_malformed = |index: &usize| {
         let mut alone = ["*"; 5];
-        alone[*place] = &fields[*place];
+        alone[*index] = &fields[*index];
         parse_crontab(&format!("{} UTC", alone.join(" "))).is_err()
     };
-    let place = (0..FIELDS.len()).find(is_malformed).unwrap_or_default();
-    let (found, expected) = (&fields[place], FIELDS[place]);
+    let index = (0..FIELDS.len()).find(is_malformed).unwrap_or_default();
+    let (found, expected) = (&fields[index], FIELDS[index]);
     format!("has {found} where {expected}, a range, a step or a list is expected")
 }
 
@@ -182,7 +182,7 @@ mod tests {
         moment.as_millisecond() as u64
     }
 
-    /// Checks that the ticks after the first moment are all the others.
+    /// Checks that the ticks after the first instant are exactly the remaining ones.
     fn check(schedule: &v1::Schedule, moments: &[&str]) {
         let mut tick = ms(moments[0]);
         for moment in &moments[1..] {
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_local_time_that_is_skipped_counts_right_after_and_one_that_is_repeated_once() {
+    fn skipped_and_repeated_local_times_fire_once() {
         // Clocks are changed at 1:00 UTC in Europe, from 2:00 to 3:00 and from 3:00 to 2:00.
         let night = cron("30 2 * * *", "Europe/Berlin");
         check(
@@ -232,7 +232,7 @@ mod tests {
                 "2026-11-02T06:30Z",
             ],
         );
-        // All skipped times together count once.
+        // All skipped times together fire once.
         let often = cron("*/20 2 * * *", "Europe/Berlin");
         check(
             &often,
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn hours_with_an_asterisk_or_a_step_are_those_that_a_clock_shows() {
+    fn wildcard_and_step_hours_follow_the_wall_clock() {
         let hourly = ["0 * * * *", "0 */1 * * *", "0 0/1 * * *"];
         for zone in ["Europe/Berlin", "America/New_York", "UTC", ""] {
             for (day, fields) in hourly.iter().flat_map(|fields| {
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn intervals_are_counted_from_a_tick_and_missed_ones_are_left_out() {
+    fn intervals_keep_their_phase_and_skip_missed_ticks() {
         let often = v1::Schedule {
             every_ms: 5_000,
             ..Default::default()
@@ -316,23 +316,31 @@ mod tests {
     }
 
     #[test]
-    fn what_names_no_times_is_refused_with_the_field_at_fault() {
+    fn an_invalid_schedule_names_the_invalid_field() {
         let every = |every_ms, fields: &str, time_zone| v1::Schedule {
             every_ms,
             ..cron(fields, time_zone)
         };
         for (schedule, field, words) in [
             (every(0, "", ""), "cron", "or every_ms is required"),
-            (every(5_000, "* * * * *", ""), "every_ms", "beside cron"),
-            (every(5_000, "", "UTC"), "time_zone", "beside every_ms"),
+            (
+                every(5_000, "* * * * *", ""),
+                "every_ms",
+                "combined with cron",
+            ),
+            (
+                every(5_000, "", "UTC"),
+                "time_zone",
+                "combined with every_ms",
+            ),
             (every(999, "", ""), "every_ms", "must be 1000 to "),
             (cron("@daily", ""), "cron", "five fields"),
             (cron("0 30 2 * * *", ""), "cron", "five fields"),
             (cron("60 2 * * *", ""), "cron", "has 60 where a minute"),
             (cron("30 2 * * 5L", ""), "cron", "L in the day of the week"),
             (cron("30 22-6 * * *", ""), "cron", "has 22-6 where an hour"),
-            (cron("30 2 30 2 *", ""), "cron", "does not come"),
-            (cron("30 2 * * *", "Berlin"), "time_zone", "is Berlin"),
+            (cron("30 2 30 2 *", ""), "cron", "matches no date"),
+            (cron("30 2 * * *", "Berlin"), "time_zone", "got Berlin"),
         ] {
             let wrong = next_tick(&schedule, 0, ms("2026-01-01T00:00Z")).unwrap_err();
             assert_eq!(wrong.field, field, "{wrong:?}");

@@ -1,4 +1,4 @@
-//! Runs, cancels and deletes tasks, whoever holds them: some by their ids, or all that match a filter.
+//! Administrative actions: retry, cancel or delete tasks, by id or by filter, regardless of who holds their leases.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +8,6 @@ use crate::query::Selection;
 use crate::store::State;
 use limits::LIST_SCAN_ROWS_MAX;
 
-/// Runs, cancels or deletes tasks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskAction {
     pub namespace: Name,
@@ -19,7 +18,7 @@ pub struct TaskAction {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Target {
     Ids(Vec<TaskId>),
-    /// All that match, up to a limit for each entry.
+    /// All matching tasks, up to a limit per entry.
     Filter(TaskFilter),
 }
 
@@ -27,20 +26,20 @@ pub enum Target {
 pub struct TaskFilter {
     pub queue: Name,
     pub selection: Selection,
-    /// Empty: each kind.
+    /// Empty matches every kind.
     pub kind: String,
-    /// 0: those that are not finished, too.
+    /// 0 also matches unfinished tasks.
     pub finished_from_ms: u64,
-    /// 0: without an end.
+    /// 0 means no upper bound.
     pub finished_before_ms: u64,
-    /// Where the entry before this one ended.
+    /// Where the previous entry stopped.
     pub after_seq: u64,
 }
 
 impl TaskFilter {
     fn matches(&self, row: &TaskRow, state: &State) -> bool {
         let finished_ms = row.finished_ms().map_or(0, |finished| finished.0);
-        self.selection.takes(row, state)
+        self.selection.matches(row, state)
             && (self.kind.is_empty() || *self.kind == *row.texts.kind)
             && finished_ms >= self.finished_from_ms
             && (self.finished_before_ms == 0 || finished_ms < self.finished_before_ms)
@@ -49,28 +48,28 @@ impl TaskFilter {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Action {
-    /// A discarded or cancelled task starts anew with all its attempts; one that waits need not wait any more.
+    /// Retries a discarded or cancelled task with its attempts reset, or makes a waiting task available now.
     Run,
-    /// The task does not run any more. Its worker, if it has one, loses its lease.
+    /// Cancels the task. Its worker, if any, loses the lease.
     Cancel,
-    /// The task is compacted at once, and its id is free again.
+    /// Deletes the task immediately, which frees its id.
     Delete,
 }
 
 enum ActionPlan {
-    /// The task state_now as wanted: this may be a retry.
+    /// The task is already in the requested state, so this may be a retry.
     Unchanged(Settled),
-    /// Makes a waiting task available. `from_start`: as if it had never been tried.
+    /// Makes a task available. `reset` also clears its attempts.
     Run {
         seq: Seq,
-        from_start: bool,
+        reset: bool,
     },
     Cancel {
         seq: Seq,
     },
     Delete {
         seq: Seq,
-        state_now: TaskState,
+        task_state: TaskState,
     },
 }
 
@@ -78,31 +77,31 @@ impl ActionPlan {
     fn act(self, state: &mut State) -> Settled {
         let now = state.now();
         let revision = state.revision();
-        let state_now = match self {
+        let task_state = match self {
             ActionPlan::Unchanged(settled) => return settled,
-            ActionPlan::Run { seq, from_start } => {
+            ActionPlan::Run { seq, reset } => {
                 let children = state.tables.parents.get(&seq).map_or(0, |row| row.children);
-                // A parent that was cancelled goes on waiting. One that waits is run at the user's word.
-                let (phase, state_now) = match from_start && children > 0 {
+                // A cancelled parent waits for its children again. A pending parent is forced to run.
+                let (phase, task_state) = match reset && children > 0 {
                     true => (Phase::Pending, TaskState::Pending),
                     false => (now.available(), TaskState::Available),
                 };
-                if from_start {
+                if reset {
                     state.clear_past_expiration(seq);
                 }
                 state.update(seq, |row| {
                     let mut history = row.history().clone();
                     history.phase = phase;
-                    if from_start {
+                    if reset {
                         (history.failures, history.abandonments) = (0, 0);
                         history.end_lease(revision);
                     }
                     row.set_history(history);
                 });
-                if from_start {
+                if reset {
                     state.recount_child(seq);
                 }
-                state_now
+                task_state
             }
             ActionPlan::Cancel { seq } => {
                 let cancelled = Phase::Cancelled {
@@ -112,13 +111,13 @@ impl ActionPlan {
                 state.update(seq, |row| row.enter(cancelled));
                 TaskState::Cancelled
             }
-            ActionPlan::Delete { seq, state_now } => {
+            ActionPlan::Delete { seq, task_state } => {
                 state.delete(seq);
-                state_now
+                task_state
             }
         };
         Settled {
-            state: state_now,
+            state: task_state,
             revision,
         }
     }
@@ -162,7 +161,7 @@ impl State {
         }
     }
 
-    /// Looks at the tasks of a queue in the order of their creation. Those that stand as wanted are left out.
+    /// Scans a queue in creation order, skipping tasks that are already in the requested state.
     fn plan_all(
         &self,
         namespace: &Name,
@@ -175,8 +174,8 @@ impl State {
         };
         let mut last = filter.after_seq;
         let seqs = &self.index.queues[queue].tasks;
-        for (looked_at, seq) in seqs.after(filter.after_seq).enumerate() {
-            if plans.len() == self.bounds.tick_items_max || looked_at == LIST_SCAN_ROWS_MAX {
+        for (scanned, seq) in seqs.after(filter.after_seq).enumerate() {
+            if plans.len() == self.limits.tick_items_max || scanned == LIST_SCAN_ROWS_MAX {
                 return (plans, last);
             }
             let row = self.tables.tasks.get(seq);
@@ -195,24 +194,18 @@ fn plan(row: &TaskRow, action: Action) -> Result<ActionPlan, Rejection> {
     use TaskState::{
         Available, Cancelled, Completed, Discarded, Pending, Retryable, Running, Scheduled,
     };
-    let (seq, state_now) = (row.seq, row.state());
+    let (seq, task_state) = (row.seq, row.state());
     let id = || row.id.clone();
     let unchanged = ActionPlan::Unchanged(Settled {
-        state: state_now,
+        state: task_state,
         revision: row.revision,
     });
-    match (action, state_now) {
+    match (action, task_state) {
         (Action::Run, Discarded | Cancelled) => match row.payload() {
-            Some(_) => Ok(ActionPlan::Run {
-                seq,
-                from_start: true,
-            }),
+            Some(_) => Ok(ActionPlan::Run { seq, reset: true }),
             None => Err(Rejection::PayloadGone { id: id() }),
         },
-        (Action::Run, Scheduled | Retryable | Pending) => Ok(ActionPlan::Run {
-            seq,
-            from_start: false,
-        }),
+        (Action::Run, Scheduled | Retryable | Pending) => Ok(ActionPlan::Run { seq, reset: false }),
         (Action::Run, Available | Running) => Ok(unchanged),
         (Action::Cancel, Scheduled | Available | Running | Retryable | Pending) => {
             Ok(ActionPlan::Cancel { seq })
@@ -220,8 +213,8 @@ fn plan(row: &TaskRow, action: Action) -> Result<ActionPlan, Rejection> {
         (Action::Cancel, Discarded | Cancelled) => Ok(unchanged),
         (Action::Run | Action::Cancel, Completed) => Err(Rejection::WrongState {
             id: id(),
-            state: state_now,
+            state: task_state,
         }),
-        (Action::Delete, _) => Ok(ActionPlan::Delete { seq, state_now }),
+        (Action::Delete, _) => Ok(ActionPlan::Delete { seq, task_state }),
     }
 }

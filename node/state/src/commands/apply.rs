@@ -6,7 +6,7 @@ use super::settle::{Lease, Settle};
 use crate::model::{Caller, Encoded, LeaseTime, LogPosition, Permission, Token, WallTime};
 use crate::store::{PayloadEffect, State};
 
-/// Going on would make this member differ from the others: the process ends.
+/// Continuing would make this member diverge from the others, so the process must exit.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FatalError {
     #[error("feature level {level} is not supported: this version supports up to {known}")]
@@ -14,26 +14,26 @@ pub enum FatalError {
 }
 
 impl State {
-    /// An error is the entry's as a whole: nothing of it was applied, and nothing behind it may be.
+    /// On error nothing was applied, and no later entry may be applied either.
     pub fn apply(
         &mut self,
         at: LogPosition,
         entry: Entry,
         effects: &mut Vec<PayloadEffect>,
     ) -> Result<Vec<Outcome>, FatalError> {
-        let known = self.bounds.feature_level_max;
+        let known = self.limits.feature_level_max;
         if let Some(level) = entry.feature_level().filter(|level| *level > known) {
             return Err(FatalError::UnknownLevel { level, known });
         }
         std::mem::swap(&mut self.effects, effects);
         self.new_token = at.token();
-        self.next(at);
+        self.next_revision(at);
         self.advance(LeaseTime(entry.lease_time_ms), WallTime(entry.wall_time_ms));
-        let mut expirations_left = self.bounds.tick_items_max;
+        let mut expirations_left = self.limits.tick_items_max;
         self.expire_tasks(&mut expirations_left);
         let mut outcomes = Vec::with_capacity(entry.commands.len());
         for command in entry.commands {
-            self.next(at);
+            self.next_revision(at);
             outcomes.push(self.execute(command, None));
             // The command may have created a task that has already expired.
             self.expire_tasks(&mut expirations_left);
@@ -43,12 +43,12 @@ impl State {
         Ok(outcomes)
     }
 
-    /// Carries out a command as far as its caller may give it. Without a caller, no right has to be looked at.
+    /// Executes a command. With a caller, it first checks the permissions that only the state can resolve.
     fn execute(&mut self, command: Command, by: Option<&Caller>) -> Outcome {
         match command {
             Command::Tick => Outcome::Done,
             Command::Create(create) => {
-                // Up to feature level 3, a task with links passes for one without.
+                // Up to feature level 3, a task with links counts as identical to one without.
                 let ignores_options = self.feature_level() < 4;
                 Outcome::Created(self.create(by, create.into(), ignores_options))
             }
@@ -65,12 +65,12 @@ impl State {
             Command::Extend(extend) => Outcome::Extended(self.extend(by, extend, String::new())),
             Command::ReserveMembers(reserve) => Outcome::Reserved(self.reserve_members(reserve)),
             Command::SetLevel(level) => {
-                self.raise(level);
+                self.raise_feature_level(level);
                 Outcome::Done
             }
             Command::Act(act) => self.act(by, act),
             Command::CreateUnique(create)
-            | Command::CreateTied(create)
+            | Command::CreateLinked(create)
             | Command::CreateTasks(create) => Outcome::Created(self.create(by, create, false)),
             Command::Write(write) => {
                 let checked = self.check_write(by, &write);
@@ -79,7 +79,7 @@ impl State {
             Command::ConfigureQueue(set) => Outcome::Queue(self.configure_queue(set).map(Encoded)),
             Command::Schedule(change) => match self.check_schedule(by, &change) {
                 Ok(()) => self.change_schedules(change),
-                Err(refusal) => Outcome::Schedule(refusal),
+                Err(rejection) => Outcome::Schedule(rejection),
             },
             Command::Report(extend, progress) => {
                 Outcome::Extended(self.extend(by, extend, progress))
@@ -88,13 +88,13 @@ impl State {
                 self.set_access(row.map(|row| *row));
                 Outcome::Done
             }
-            Command::WithCaller(called) => self.execute(*called.command, Some(&called.by)),
+            Command::WithCaller(inner) => self.execute(*inner.command, Some(&inner.by)),
         }
     }
 
-    /// From feature level 2 on each command has a revision of its own, and so has what time moves before the first:
-    /// a second change in one entry must not pass for the first. At level 1 they share that of the entry.
-    fn next(&mut self, entry: LogPosition) {
+    /// From feature level 2 on, every command gets its own revision, as do the timers that run first, so that two
+    /// changes in one entry can be told apart. At level 1 they share the entry's revision.
+    fn next_revision(&mut self, entry: LogPosition) {
         let meta = &mut self.tables.meta;
         meta.revision = match meta.feature_level {
             0..=1 => entry.revision(),

@@ -6,7 +6,7 @@ use crate::model::{Caller, Permission, Rejection, ScheduleRow, WritePart, WriteR
 use crate::store::State;
 
 impl State {
-    /// Checks the parts of a write that name a task. Its keys and queues were checked before.
+    /// Authorizes the parts of a transaction that refer to a task by id. Its keys and queues were checked earlier.
     pub fn check_write(
         &self,
         caller: Option<&Caller>,
@@ -15,29 +15,32 @@ impl State {
         if caller.is_none() {
             return Ok(());
         }
-        let check = |right, id| self.check_task(caller, right, &write.namespace, id);
-        let refused = |at, checked: Result<(), Rejection>| {
-            checked.map_err(|why| WriteRejection { at: Some(at), why })
+        let check = |permission, id| self.check_task(caller, permission, &write.namespace, id);
+        let reject = |at, checked: Result<(), Rejection>| {
+            checked.map_err(|rejection| WriteRejection {
+                at: Some(at),
+                rejection,
+            })
         };
-        for (place, condition) in (0..).zip(&write.conditions) {
+        for (index, condition) in (0..).zip(&write.conditions) {
             if let Condition::Lease(HeldLease::Task { id, .. }) = condition {
-                refused(WritePart::Condition(place), check(Permission::Read, id))?;
+                reject(WritePart::Condition(index), check(Permission::Read, id))?;
             }
         }
-        for (place, effect) in (0..).zip(&write.effects) {
-            let checked = match effect.rule().subject() {
+        for (index, effect) in (0..).zip(&write.effects) {
+            let checked = match effect.rule().target() {
                 EffectTarget::Record(_) => Ok(()),
                 EffectTarget::HeldTask { id, .. } => check(Permission::Work, id),
                 EffectTarget::NewTask { parent, .. } => {
                     self.check_parent(caller, &write.namespace, parent)
                 }
             };
-            refused(WritePart::Effect(place), checked)?;
+            reject(WritePart::Effect(index), checked)?;
         }
         Ok(())
     }
 
-    /// Checks the right on the queue of the schedule that is there under this name. If it is refused, returns the answer.
+    /// Authorizes a change against the queue of the existing schedule. The error is the command's outcome.
     pub(crate) fn check_schedule(
         &self,
         caller: Option<&Caller>,
@@ -49,7 +52,7 @@ impl State {
             ScheduleChange::Tick(_) | ScheduleChange::TickAll(_) => return Ok(()),
         };
         match self.check_schedule_of(caller, Permission::Manage, namespace, name) {
-            // The answer to a delete of a schedule that is not there says that there was none.
+            // Respond as if the schedule did not exist, which is not an error for a delete.
             Err(Rejection::ScheduleNotFound { .. }) if is_delete => Err(Ok(None)),
             checked => checked.map_err(Err),
         }

@@ -1,4 +1,4 @@
-//! Claim: the log's order decides who gets which task, so two claims never get the same one.
+//! Leases tasks to a worker. Log order decides who gets which task, so two claims never get the same one.
 
 use std::sync::Arc;
 
@@ -18,25 +18,25 @@ pub struct Claim {
     /// Tried in order.
     pub queues: Vec<Name>,
     pub tasks_max: u32,
-    /// One task is given even if it is larger.
+    /// The first task is returned even if it is larger.
     pub bytes_max: u64,
-    /// 0: each task's own.
+    /// 0 uses each task's own lease duration.
     pub lease_ms: u64,
-    /// The retry of a claim gets the same tasks while they run.
+    /// A retry with the same id gets the same tasks while they are running.
     pub claim_id: String,
     pub worker: String,
 }
 
 impl State {
-    /// Gives out tasks: queues in the order named, tasks in the order of their queue. A retry gets the tasks that still
-    /// run under the id of the claim, and nothing new.
+    /// Takes tasks from the queues in the given order. A retry gets the tasks still running under its claim id, and no
+    /// new ones.
     pub(crate) fn claim(&mut self, claim: &Claim) -> Vec<Claimed> {
         let Some(namespace) = self.index.namespace(&claim.namespace) else {
             return Vec::new();
         };
         let mut seqs = self.index.claimed(namespace, &claim.claim_id);
         if self.feature_level() >= 5 {
-            // Somebody who may not claim from a queue could name the claim of somebody else.
+            // A caller without access to a queue could reuse another caller's claim id.
             seqs.retain(|seq| {
                 let queue = self.tables.tasks.get(*seq).map(|row| row.queue);
                 let names = queue.and_then(|queue| self.queue_names(queue));
@@ -44,8 +44,8 @@ impl State {
             });
         }
         if seqs.is_empty() {
-            let (chosen, late) = self.choose(namespace, claim);
-            late.into_iter().for_each(|seq| self.expire(seq));
+            let (chosen, expired) = self.choose(namespace, claim);
+            expired.into_iter().for_each(|seq| self.expire(seq));
             self.lease(&chosen, claim);
             seqs = chosen;
         }
@@ -60,8 +60,8 @@ impl State {
         });
         let (now, token) = (self.now().lease_time_ms, self.new_token);
         let keeps_length = self.feature_level() >= 5;
-        for (place, seq) in seqs.iter().enumerate() {
-            let run_until_ms = self.begin_run(*seq);
+        for (position, seq) in seqs.iter().enumerate() {
+            let run_until_ms = self.start_attempt(*seq);
             let queue = self.update(*seq, |row| {
                 let lease_ms = if claim.lease_ms == 0 {
                     u64::from(row.lease_ms)
@@ -71,16 +71,16 @@ impl State {
                 let running = RunningLease {
                     deadline_ms: now.after(lease_ms).min(run_until_ms),
                     holder: holder.clone(),
-                    place: place as u32,
+                    position: position as u32,
                 };
-                // An extend that names no length gives as much again.
-                let given_ms = u32::try_from(lease_ms).unwrap_or(u32::MAX);
-                let is_own = !keeps_length || given_ms == row.lease_ms;
+                // Remember the duration, which is the default for later extends.
+                let granted_ms = u32::try_from(lease_ms).unwrap_or(u32::MAX);
+                let is_own = !keeps_length || granted_ms == row.lease_ms;
                 let history = row.history_mut();
                 history.token = token.0;
                 history.phase = match is_own {
                     true => Phase::Running(running),
-                    false => Phase::RunningFor(running, given_ms),
+                    false => Phase::RunningFor(running, granted_ms),
                 };
                 row.queue
             });
@@ -89,7 +89,7 @@ impl State {
                 if let Some(group) = self.group(*seq).cloned() {
                     let turn = Turn {
                         revision: self.revision(),
-                        place: place as u32 + 1,
+                        position: position as u32 + 1,
                     };
                     self.set_turn(TurnRow { queue, group, turn });
                 }
@@ -97,11 +97,11 @@ impl State {
         }
     }
 
-    /// Returns the tasks that the claim gets, and those that it finds too late.
+    /// Returns the tasks to lease, and the expired tasks found along the way.
     fn choose(&self, namespace: NamespaceId, claim: &Claim) -> (Vec<Seq>, Vec<Seq>) {
         let tasks_max = (claim.tasks_max.max(1) as usize).min(BATCH_ITEMS_MAX);
         let (mut bytes, mut response_bytes) = (0, 0);
-        let (mut chosen, mut late) = (Vec::new(), Vec::new());
+        let (mut chosen, mut expired) = (Vec::new(), Vec::new());
         let mut seen: Vec<QueueId> = Vec::new();
         for name in &claim.queues {
             let Some(queue) = self.index.queue(namespace, name) else {
@@ -111,35 +111,35 @@ impl State {
                 continue;
             }
             seen.push(queue);
-            let may_start = self.may_start(queue).min(BATCH_ITEMS_MAX as u64);
-            // A task that was claimed, cancelled and run again in this entry would get the same token twice.
+            let start_capacity = self.start_capacity(queue).min(BATCH_ITEMS_MAX as u64);
+            // A task that was claimed, cancelled and retried within this entry would get the same token twice.
             let dispatch_order =
                 self.index.queues[queue].dispatch_order(&self.tables.tasks, self.new_token.0);
-            for row in dispatch_order.take(may_start as usize) {
+            for row in dispatch_order.take(start_capacity as usize) {
                 if chosen.len() == tasks_max {
-                    return (chosen, late);
+                    return (chosen, expired);
                 }
                 if self.is_expired(row) {
-                    late.push(row.seq);
+                    expired.push(row.seq);
                     continue;
                 }
                 bytes += u64::from(row.payload_bytes);
                 response_bytes += self.response_bytes(row, true);
                 let over = bytes > claim.bytes_max || response_bytes > ANSWER_BYTES_MAX as u64;
                 if over && !chosen.is_empty() {
-                    return (chosen, late);
+                    return (chosen, expired);
                 }
                 chosen.push(row.seq);
             }
         }
-        (chosen, late)
+        (chosen, expired)
     }
 
     fn claimed(&self, seq: Seq, claim: &Claim) -> Option<Claimed> {
         let row: &TaskRow = self.tables.tasks.get(seq)?;
         let history = row.history();
         let (running, _) = history.phase.running()?;
-        // The rest of the lease: a repeated claim counts from its new request.
+        // Return the remaining time, because a retried claim counts from its own request.
         let lease_ms = running.deadline_ms.since(self.now().lease_time_ms);
         Some(Claimed {
             task: TaskRef {
@@ -152,7 +152,7 @@ impl State {
         })
     }
 
-    /// Returns a task that a claim has got, unless a later command has ended its lease.
+    /// Returns a claimed task, unless a later command has ended its lease.
     pub fn view_claimed(&self, claimed: &Claimed) -> Option<Claimed<TaskView>> {
         let row = self.tables.tasks.get(claimed.task.seq)?;
         let is_held = row.state() == TaskState::Running && row.history().token == claimed.token.0;

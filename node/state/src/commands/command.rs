@@ -1,4 +1,5 @@
-//! Log entries and their commands. Persisted as postcard, which is positional: variants and fields are only ever appended.
+//! Log entries and their commands. They are persisted as postcard, which is positional: only append variants and
+//! fields.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,21 +15,21 @@ use crate::model::{AccessRow, Caller, CreateTasks, Links, NewTask, TaskOptions, 
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Entry {
-    /// The leader's monotonic time in office, summed over all leaders; leases run on it.
+    /// Monotonic time that advances only while there is a leader. Leases use it.
     pub lease_time_ms: u64,
-    /// The leader's clock; `not_before` and retention run on it.
+    /// The leader's wall clock. `not_before` and retention use it.
     pub wall_time_ms: u64,
     pub commands: Vec<Command>,
 }
 
 impl Entry {
-    /// The bytes of an entry of commands that are encoded already, each on its own.
+    /// Encodes an entry from commands that are already encoded.
     pub fn assemble(
         lease_time_ms: u64,
         wall_time_ms: u64,
         commands: &[impl AsRef<[u8]>],
     ) -> Vec<u8> {
-        // Three numbers of at most ten bytes stand before the commands.
+        // The header is three varints of at most ten bytes each.
         let lengths = commands.iter().map(|command| command.as_ref().len());
         let bytes = 30 + lengths.sum::<usize>();
         let head = (lease_time_ms, wall_time_ms, commands.len());
@@ -40,7 +41,7 @@ impl Entry {
         entry
     }
 
-    /// The feature level that it raises the store to, if it does.
+    /// The highest feature level that the entry sets, if any.
     pub fn feature_level(&self) -> Option<u32> {
         let levels = self.commands.iter().filter_map(|command| match command {
             Command::SetLevel(level) => Some(*level),
@@ -49,7 +50,7 @@ impl Entry {
         levels.max()
     }
 
-    /// Lease time and wall time of an encoded entry; its commands are not looked at.
+    /// Decodes only the lease time and wall time of an encoded entry.
     pub fn clocks(encoded: &[u8]) -> Result<(u64, u64), postcard::Error> {
         postcard::take_from_bytes(encoded).map(|(clocks, _)| clocks)
     }
@@ -57,7 +58,7 @@ impl Entry {
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Command {
-    /// Moves what is due: expired leases, `not_before`, back-offs, old finished rows.
+    /// Does nothing itself. It exists so that an entry advances the clocks and runs the timers.
     Tick,
     Create(LegacyCreate),
     Claim(Claim),
@@ -69,14 +70,14 @@ pub enum Command {
     CreateUnique(#[serde(with = "LegacyCreateCommand::<Option<UniqueKey>>")] CreateTasks),
     Write(Write),
     // From feature level 3 on:
-    CreateTied(#[serde(with = "LegacyCreateCommand::<(Option<UniqueKey>, Links)>")] CreateTasks),
+    CreateLinked(#[serde(with = "LegacyCreateCommand::<(Option<UniqueKey>, Links)>")] CreateTasks),
     ConfigureQueue(ConfigureQueue),
     Schedule(ScheduleChange),
     // From feature level 5 on:
     CreateTasks(CreateTasks),
-    /// Extends a lease, and says how far its worker is.
+    /// Extends a lease and reports progress.
     Report(Extend, String),
-    /// Sets who may do what; `None` lets everybody do everything.
+    /// Sets the access rules. `None` disables authorization.
     SetAccess(Option<Box<AccessRow>>),
     WithCaller(WithCaller),
 }
@@ -85,7 +86,7 @@ impl Command {
     /// The command without its caller.
     pub fn content(&self) -> &Command {
         match self {
-            Command::WithCaller(called) => called.command.content(),
+            Command::WithCaller(inner) => inner.command.content(),
             command => command,
         }
     }
@@ -94,35 +95,33 @@ impl Command {
         postcard::to_stdvec(self).expect("a command of plain values always encodes")
     }
 
-    /// The tasks that it may create. Their payloads are read again from the log.
+    /// The tasks that the command may create. Used to recover their payloads from the log.
     pub fn into_new_tasks(self) -> Vec<NewTask> {
         match self {
             Command::Create(create) => create.tasks,
             Command::CreateUnique(create)
-            | Command::CreateTied(create)
+            | Command::CreateLinked(create)
             | Command::CreateTasks(create) => create.with(|new| new.task).tasks,
             Command::Write(write) => write.new_tasks().cloned().collect(),
             Command::Schedule(change) => change.into_new_tasks(),
-            Command::WithCaller(called) => called.command.into_new_tasks(),
+            Command::WithCaller(inner) => inner.command.into_new_tasks(),
             _ => Vec::new(),
         }
     }
-}
 
-impl Command {
-    /// Whether the command creates tasks and does nothing else.
+    /// Whether the command only creates tasks.
     pub fn creates(&self) -> bool {
         matches!(
             self.content(),
             Command::Create(_)
                 | Command::CreateUnique(_)
-                | Command::CreateTied(_)
+                | Command::CreateLinked(_)
                 | Command::CreateTasks(_)
         )
     }
 }
 
-/// A command of a caller whose rules do not cover all queues of the namespace.
+/// A command from a caller whose permissions do not cover every queue in the namespace.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct WithCaller {
     pub by: Caller,
@@ -130,13 +129,13 @@ pub struct WithCaller {
 }
 
 impl CreateTasks {
-    /// The command for a store of this feature level.
+    /// Picks the command format for a store at this feature level.
     pub fn at_level(self, level: u32) -> Command {
-        let has = |test: fn(&TaskOptions) -> bool| self.tasks.iter().any(|new| test(&new.extras));
+        let has = |test: fn(&TaskOptions) -> bool| self.tasks.iter().any(|new| test(&new.options));
         match level {
             5.. => Command::CreateTasks(self),
-            _ if has(|extras| extras.links != Links::default()) => Command::CreateTied(self),
-            _ if has(|extras| extras.unique.is_some()) => Command::CreateUnique(self),
+            _ if has(|options| options.links != Links::default()) => Command::CreateLinked(self),
+            _ if has(|options| options.unique.is_some()) => Command::CreateUnique(self),
             _ => Command::Create(self.with(|new| new.task)),
         }
     }

@@ -1,4 +1,4 @@
-//! Create: idempotent by id. Namespace and queue come into being with their first task.
+//! Creates tasks, idempotently by id. Namespaces and queues are created on first use.
 
 use uuid::Variant;
 
@@ -9,35 +9,35 @@ use crate::model::{
     Rejection, Seq, TaskId, TaskOptions, TaskRow, TaskState, UniqueKeyRow, WallTime,
 };
 use crate::queue::intern_texts;
-use crate::store::{Footprint, OtherEffects, PayloadEffect, State, check_may_wait};
+use crate::store::{Footprint, OtherEffects, PayloadEffect, State, check_accepts_children};
 use limits::{ATTEMPTS_DEFAULT_FIRST, ID_AGE_MS_MAX};
 
 pub struct CreateRequest<'a> {
     pub namespace: &'a Name,
     pub queue: &'a Name,
     pub task: NewTask,
-    pub extras: TaskOptions,
-    /// A task that is there already passes for this one, whatever its extras.
+    pub options: TaskOptions,
+    /// Treats an existing task as identical even if its options differ.
     pub ignores_options: bool,
-    pub together: &'a OtherEffects<'a>,
+    pub other_effects: &'a OtherEffects<'a>,
 }
 
 #[expect(clippy::large_enum_variant, reason = "most creates are of new tasks")]
 pub enum CreatePlan {
-    /// The same task is there already, so this is a retry, or another one with its unique key waits.
+    /// A retry of an existing task, or another task holds the unique key.
     Unchanged(Created),
     New {
         queue: TargetQueue,
         task: NewTask,
-        extras: TaskOptions,
-        /// The task with the unique key that gives direction.
+        options: TaskOptions,
+        /// The task with the same unique key that this one replaces.
         replaced: Option<Seq>,
     },
 }
 
 pub enum TargetQueue {
     Known(QueueId),
-    /// Namespace and name of a queue without a task so far.
+    /// The namespace and name of a queue that does not exist yet.
     New(Name, Name),
 }
 
@@ -47,7 +47,7 @@ impl CreateRequest<'_> {
             namespace,
             queue,
             task,
-            extras,
+            options,
             ..
         } = self;
         let known_namespace = state.index.namespace(namespace);
@@ -58,51 +58,53 @@ impl CreateRequest<'_> {
         };
         if let Some(row) = find(&task.id) {
             let is_same = Some(row.queue) == known_queue && state.is_same_task(row, &task);
-            let has_same_extras = || {
-                let has_same_ties = state.has_links(row, &extras.links, find);
-                self.ignores_options || has_same_ties && state.has_key(row, extras.unique.as_ref())
+            let has_same_options = || {
+                let has_same_links = state.has_links(row, &options.links, find);
+                self.ignores_options
+                    || has_same_links && state.has_key(row, options.unique.as_ref())
             };
-            let state_now = row.state();
-            // The retry of a create whose task was replaced since changes nothing.
-            let has_ended = matches!(state_now, TaskState::Discarded | TaskState::Cancelled)
-                && !matches!(row.history().phase, Phase::CancelledForAnother { .. })
+            let task_state = row.state();
+            // Retrying the create of a task that has since been replaced is a no-op.
+            let has_ended = matches!(task_state, TaskState::Discarded | TaskState::Cancelled)
+                && !matches!(row.history().phase, Phase::Replaced { .. })
                 && state.feature_level() >= 2;
-            // Up to feature level 3, other extras are told only of tasks that were not given up.
-            let takes_extras = has_ended && state.feature_level() < 4;
-            return match is_same && (takes_extras || has_same_extras()) {
+            // Up to feature level 3, options are not compared for discarded and cancelled tasks.
+            let skips_options = has_ended && state.feature_level() < 4;
+            return match is_same && (skips_options || has_same_options()) {
                 false => Err(Rejection::Duplicate { id: task.id }),
                 true if has_ended => Err(Rejection::AlreadyEnded {
                     id: task.id,
-                    state: state_now,
+                    state: task_state,
                 }),
                 true => Ok(CreatePlan::Unchanged(existing(row))),
             };
         }
-        let key = extras.unique.as_ref().zip(known_queue);
-        let holder = key.and_then(|(unique, queue)| state.holder(queue, unique, self.together));
+        let key = options.unique.as_ref().zip(known_queue);
+        let holder = key
+            .and_then(|(unique, queue)| state.unique_key_holder(queue, unique, self.other_effects));
         let replaced = match holder {
             Some((row, true)) => Some(row.seq),
             Some((row, false)) => return Ok(CreatePlan::Unchanged(existing(row))),
             None => None,
         };
         let wall_time_ms = state.tables.meta.wall_time_ms;
-        if minted_ms(&task.id).is_some_and(|ms| ms.after(ID_AGE_MS_MAX) < wall_time_ms) {
+        if uuid_v7_time(&task.id).is_some_and(|ms| ms.after(ID_AGE_MS_MAX) < wall_time_ms) {
             return Err(Rejection::IdTooOld { id: task.id });
         }
-        let room = Footprint {
+        let footprint = Footprint {
             tasks: 1,
             payload_bytes: task.payload.len() as u64,
             queues: usize::from(known_queue.is_none()),
         };
-        state.check_capacity(namespace, &room)?;
-        if extras.details.is_some() {
+        state.check_capacity(namespace, &footprint)?;
+        if options.details.is_some() {
             state.check_details_capacity()?;
         }
-        if let Some(parent) = &extras.links.parent
-            && !self.together.created.contains(&parent)
+        if let Some(parent) = &options.links.parent
+            && !self.other_effects.created.contains(&parent)
         {
             let row = find(parent).ok_or_else(|| Rejection::TaskNotFound { id: parent.clone() })?;
-            check_may_wait(state.revision(), row)?;
+            check_accepts_children(state.revision(), row)?;
         }
         let queue = match known_queue {
             Some(id) => TargetQueue::Known(id),
@@ -111,26 +113,24 @@ impl CreateRequest<'_> {
         Ok(CreatePlan::New {
             queue,
             task,
-            extras,
+            options,
             replaced,
         })
     }
 
     pub fn act(state: &mut State, plan: CreatePlan) -> Created {
-        let (queue, task, extras, replaced) = match plan {
+        let (queue, task, options, replaced) = match plan {
             CreatePlan::Unchanged(created) => return created,
             CreatePlan::New {
                 queue,
                 task,
-                extras,
+                options,
                 replaced,
-            } => (queue, task, extras, replaced),
+            } => (queue, task, options, replaced),
         };
         if let Some(seq) = replaced {
             let finished_ms = state.now().wall_time_ms;
-            state.update(seq, |row| {
-                row.enter(Phase::CancelledForAnother { finished_ms })
-            });
+            state.update(seq, |row| row.enter(Phase::Replaced { finished_ms }));
         }
         let queue = match queue {
             TargetQueue::Known(id) => id,
@@ -145,7 +145,7 @@ impl CreateRequest<'_> {
             WallTime(task.not_before_ms),
         );
         let index = &mut state.index.queues[queue];
-        let attempts_default = index.rules.attempts_max;
+        let attempts_default = index.settings.attempts_max;
         let texts = &mut index.texts;
         let row = TaskRow {
             seq,
@@ -157,10 +157,10 @@ impl CreateRequest<'_> {
             id: task.id.clone(),
             texts: intern_texts(texts, &task.kind, &task.content_type),
             history: None,
-            lease_ms: kept_lease_ms(&task),
+            lease_ms: stored_lease_ms(&task),
             queue,
             payload_bytes: task.payload.len() as u32,
-            attempts_max: kept_attempts_max(&task, attempts_default),
+            attempts_max: stored_attempts_max(&task, attempts_default),
             priority: task.priority,
             fresh: InitialPhase::new(not_before_ms, now),
         };
@@ -169,11 +169,11 @@ impl CreateRequest<'_> {
             seq: seq.0,
             payload: task.payload,
         });
-        if let Some(unique) = extras.unique {
+        if let Some(unique) = options.unique {
             let key = unique.key.into();
             state.insert_key(UniqueKeyRow { seq, key });
         }
-        if let Some(details) = extras.details {
+        if let Some(details) = options.details {
             let row = DetailsRow {
                 seq,
                 details: *details,
@@ -181,7 +181,7 @@ impl CreateRequest<'_> {
             };
             state.insert_details(row);
         }
-        state.link(seq, extras.links);
+        state.link(seq, options.links);
         Created {
             id: task.id,
             revision,
@@ -191,8 +191,7 @@ impl CreateRequest<'_> {
 }
 
 impl State {
-    /// Creates tasks one by one, so that each can be the parent of those behind it. `ignores_options`: a task that is there
-    /// already passes for a new one with its id, whatever its extras.
+    /// Creates tasks in order, so that each can be the parent of later ones.
     pub(crate) fn create(
         &mut self,
         by: Option<&Caller>,
@@ -200,15 +199,15 @@ impl State {
         ignores_options: bool,
     ) -> Vec<Result<Created, Rejection>> {
         let created = create.tasks.into_iter().map(|new| {
-            let Creation { task, extras, .. } = new;
-            self.check_parent(by, &create.namespace, extras.links.parent.as_ref())?;
+            let Creation { task, options, .. } = new;
+            self.check_parent(by, &create.namespace, options.links.parent.as_ref())?;
             let create = CreateRequest {
                 namespace: &create.namespace,
                 queue: &create.queue,
                 task,
-                extras,
+                options,
                 ignores_options,
-                together: &OtherEffects::default(),
+                other_effects: &OtherEffects::default(),
             };
             let plan = create.check(self)?;
             if let Some((queue, growth)) = Growth::of_create(self, &plan) {
@@ -220,18 +219,16 @@ impl State {
     }
 
     fn is_same_task(&self, row: &TaskRow, task: &NewTask) -> bool {
-        // A create that names no attempts may have been sent before with an earlier default, or while the queue had
-        // other rules.
+        // A create without `attempts_max` may first have been applied under an older default or other queue settings.
         let attempts = u32::from(row.attempts_max);
-        let attempts_default = self.index.queues[row.queue].rules.attempts_max;
-        let has_same_attempts = row.attempts_max == kept_attempts_max(task, attempts_default)
+        let attempts_default = self.index.queues[row.queue].settings.attempts_max;
+        let has_same_attempts = row.attempts_max == stored_attempts_max(task, attempts_default)
             || task.attempts_max == 0
                 && (attempts == ATTEMPTS_DEFAULT_FIRST || self.feature_level() >= 3);
-        has_same_attempts && has_same_rest(row, task)
+        has_same_attempts && has_same_fields(row, task)
     }
 }
 
-/// The answer to a create for which this task state_now.
 fn existing(row: &TaskRow) -> Created {
     Created {
         id: row.id.clone(),
@@ -240,23 +237,23 @@ fn existing(row: &TaskRow) -> Created {
     }
 }
 
-fn has_same_rest(row: &TaskRow, task: &NewTask) -> bool {
+fn has_same_fields(row: &TaskRow, task: &NewTask) -> bool {
     *row.texts.kind == *task.kind
         && *row.texts.content_type == *task.content_type
         && row.priority == task.priority
         && row.not_before_ms.0 == task.not_before_ms
-        && row.lease_ms == kept_lease_ms(task)
+        && row.lease_ms == stored_lease_ms(task)
         && row.payload_bytes as usize == task.payload.len()
         && row.payload_hash == task.payload_hash
 }
 
-/// A lease lasts a day at most, which fits into 32 bits.
-fn kept_lease_ms(task: &NewTask) -> u32 {
+/// A lease lasts at most a day, which fits in 32 bits.
+fn stored_lease_ms(task: &NewTask) -> u32 {
     task.lease_ms.try_into().unwrap_or(u32::MAX)
 }
 
-/// A task has a thousand attempts at most, which fits into 16 bits.
-fn kept_attempts_max(task: &NewTask, default: u32) -> u16 {
+/// A task has at most a thousand attempts, which fits in 16 bits.
+fn stored_attempts_max(task: &NewTask, default: u32) -> u16 {
     let attempts_max = match task.attempts_max {
         0 => default,
         named => named,
@@ -264,8 +261,8 @@ fn kept_attempts_max(task: &NewTask, default: u32) -> u16 {
     attempts_max.try_into().unwrap_or(u16::MAX)
 }
 
-/// The time inside a UUIDv7 in its usual text form; `None` for any other id.
-fn minted_ms(id: &TaskId) -> Option<WallTime> {
+/// The timestamp of an id that is a hyphenated UUIDv7.
+fn uuid_v7_time(id: &TaskId) -> Option<WallTime> {
     let uuid = id.uuid()?;
     let is_v7 = uuid.get_version_num() == 7 && uuid.get_variant() == Variant::RFC4122;
     is_v7.then(|| WallTime(uuid.as_u64_pair().0 >> 16))

@@ -1,5 +1,5 @@
-//! Changes to an existing state when its feature level rises. A member that loads the state later has to come
-//! to the same, so only rows and what follows from them may change.
+//! Migrates the state when the feature level rises. A member that later loads a snapshot must reach the same state, so
+//! only rows and what is derived from them may change.
 
 use std::sync::Arc;
 
@@ -7,8 +7,8 @@ use crate::model::{NamespaceId, QueueId, QueueSettings, SettingsRow};
 use crate::store::State;
 
 impl State {
-    /// A level below the current one changes nothing: levels only rise.
-    pub(crate) fn raise(&mut self, level: u32) {
+    /// Levels only rise, so a lower level is ignored.
+    pub(crate) fn raise_feature_level(&mut self, level: u32) {
         let before = self.feature_level();
         self.tables.meta.feature_level = before.max(level);
         if before < 5 && level >= 5 {
@@ -25,21 +25,21 @@ impl State {
         }
         if before < 6 && level >= 6 {
             // FIFO groups get their concurrency limit of one.
-            let rows: Vec<Arc<SettingsRow>> = self.tables.rules.values().cloned().collect();
-            for row in rows.into_iter().filter(|row| row.rules.0.ordered) {
+            let rows: Vec<Arc<SettingsRow>> = self.tables.settings.values().cloned().collect();
+            for row in rows.into_iter().filter(|row| row.settings.0.ordered) {
                 self.set_settings(SettingsRow::clone(&row));
             }
         }
     }
 
-    /// Rules have another meaning from now on.
+    /// Level 5 changes how rate limit windows are stored.
     fn convert_rate_windows(&mut self, before: u32) {
         let (now_ms, level) = (self.tables.meta.delay_time_ms, self.feature_level());
-        let rows: Vec<Arc<SettingsRow>> = self.tables.rules.values().cloned().collect();
+        let rows: Vec<Arc<SettingsRow>> = self.tables.settings.values().cloned().collect();
         for row in rows {
-            let rate = |level| QueueSettings::new(&row, &self.bounds, level).rate;
+            let rate = |level| QueueSettings::new(&row, &self.limits, level).rate;
             let starts = match (rate(before), rate(level)) {
-                (Some(before), Some(rate)) => row.starts.under(before, rate, now_ms),
+                (Some(before), Some(rate)) => row.starts.convert(before, rate, now_ms),
                 _ => row.starts.clone(),
             };
             let row = SettingsRow::clone(&row);

@@ -1,22 +1,22 @@
-//! The state under a new incarnation: what a restore and the recovery of a lost majority go on from.
+//! Starts a new incarnation (the cluster's epoch) after a restore or a recovery from quorum loss.
 
 use crate::model::{LogPosition, Seq};
 use crate::store::State;
 
 impl State {
-    /// Takes the state over for the first member of a later incarnation; `at` is the last entry applied, under
-    /// that incarnation. Exactly this changes:
+    /// Prepares the state for the first member of a later incarnation. `at` is the last applied entry, renumbered under
+    /// that incarnation. Only the following changes:
     ///
-    /// - A running task is available again, at the revision of `at`. No attempt, no abandonment is counted.
-    ///   Its token settles and extends nothing any more, and whoever retries the claim gets other tasks.
-    /// - Leases on records end, and records that were to go with them go. All others stay, with their revisions.
-    /// - Whoever followed changes of records has to list them again.
-    /// - The store's revision is that of `at`. Each later revision and token is greater than it, and it is
-    ///   greater than all of the incarnations before.
-    /// - `member_id` counts as given, so the numbers given next are above it.
-    /// - Reserved member numbers are compacted: they are of the incarnations before.
+    /// - Running tasks become available at the revision of `at`, without counting an attempt or a lease expiration.
+    ///   Their tokens become invalid, and a retried claim gets other tasks.
+    /// - Record leases end, which deletes records that were tied to their lease. Other records keep their revisions.
+    /// - Watchers must list their records again.
+    /// - The store's revision becomes that of `at`: above all earlier incarnations, and below all later revisions and
+    ///   tokens.
+    /// - `member_id` counts as allocated, so new member ids are higher.
+    /// - Member id reservations of earlier incarnations are dropped.
     ///
-    /// Everything else stays as it is: the clocks too, and what makes a create and a settle take effect once.
+    /// The clocks and the data that makes creates and settles idempotent are preserved.
     pub fn rewrite(&mut self, at: LogPosition, member_id: u64) {
         let meta = &mut self.tables.meta;
         meta.revision = at.revision();

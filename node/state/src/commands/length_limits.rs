@@ -43,7 +43,7 @@ impl Growth {
 
     /// `None` unless the settle finishes an unfinished task.
     pub fn of_settle(state: &State, plan: &SettlePlan) -> Option<(QueueId, Growth)> {
-        let SettlePlan::Now { seq, action } = plan else {
+        let SettlePlan::New { seq, action } = plan else {
             return None;
         };
         let row = state.tables.tasks.get(*seq)?;
@@ -72,7 +72,7 @@ impl State {
     pub(crate) fn check_queue_limits(&self, id: QueueId, growth: Growth) -> Result<(), Rejection> {
         let index = &self.index.queues[id];
         let exceeds = |now: u64, by: i64, limit: u64| by > 0 && now + by as u64 > limit;
-        let (max_length, max_bytes) = (index.rules.max_length, index.rules.max_bytes);
+        let (max_length, max_bytes) = (index.settings.max_length, index.settings.max_bytes);
         let (setting, limit) = if exceeds(index.unfinished_bytes, growth.bytes, max_bytes) {
             (QueueLimit::Bytes, max_bytes)
         } else if exceeds(index.unfinished(), growth.tasks, max_length) {

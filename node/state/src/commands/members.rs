@@ -1,4 +1,4 @@
-//! Member numbers are given through the log, so one number is never given twice (I4).
+//! Allocates member ids through the log, so that no id is ever reused (I4).
 
 use serde::{Deserialize, Serialize};
 
@@ -8,22 +8,21 @@ use limits::{RESERVATION_MEMBERS_MAX, RESERVATIONS_MAX};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ReserveMembers {
-    /// The same operation gets the same numbers.
+    /// Makes the reservation idempotent.
     pub operation_id: String,
     pub count: u32,
-    /// Numbers given are above this one: the highest in any membership the leader has applied.
+    /// New ids are above this: the highest id in any membership that the leader has applied.
     pub above: u64,
 }
 
 impl State {
-    /// Every id of a configuration counts as given: founders were never reserved, and a member that was
-    /// removed is in no later configuration.
+    /// Marks the ids of a Raft configuration as allocated. Founding members were never reserved, and removed members
+    /// appear in no later configuration.
     pub fn note_members(&mut self, ids: impl IntoIterator<Item = u64>) {
         let given = &mut self.tables.meta.members_reserved_to;
         *given = ids.into_iter().fold(*given, u64::max);
     }
 
-    /// Gives numbers to new members. The same operation gets the same numbers.
     pub(crate) fn reserve_members(
         &mut self,
         reserve: ReserveMembers,
@@ -34,8 +33,8 @@ impl State {
             return Ok(earlier.members.clone());
         }
         if reserve.count > RESERVATION_MEMBERS_MAX {
-            let most = RESERVATION_MEMBERS_MAX.into();
-            return Err(self.at_limit(LimitKind::MembersReserved, most));
+            let max = RESERVATION_MEMBERS_MAX.into();
+            return Err(self.at_limit(LimitKind::MembersReserved, max));
         }
         let above = meta.members_reserved_to.max(reserve.above);
         let Some(reserved_to) = above.checked_add(u64::from(reserve.count)) else {

@@ -1,7 +1,7 @@
 //! The commands in the Raft log, and what applying each one does.
 //!
-//! Creates, settles and extends have two steps: `check` decides and changes nothing, then `act` carries out the decision
-//! and cannot fail. So a transaction can check all of its effects before it applies the first.
+//! Creates, settles and extends run in two steps: `check` plans without changing anything, and `act` carries out the
+//! plan and cannot fail. This lets a transaction check all of its effects before it applies any.
 
 mod actions;
 mod apply;

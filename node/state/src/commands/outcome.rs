@@ -1,4 +1,4 @@
-//! What apply returns for each command. Members exchange it as postcard: variants and fields are only ever appended.
+//! The outcome of each command. Members exchange outcomes as postcard: only append variants and fields.
 
 use serde::{Deserialize, Serialize};
 use taskstore_api::v1;
@@ -15,19 +15,19 @@ pub enum Outcome {
     /// Never sent to another member, which gets `Response::Claimed` instead.
     Claimed(Vec<Claimed>),
     Settled(Vec<Result<Settled, Rejection>>),
-    /// The lease now held, in milliseconds from the extend.
+    /// The granted lease duration in milliseconds.
     Extended(Result<u64, Rejection>),
     Reserved(Result<Vec<u64>, Rejection>),
     Acted(Vec<Result<Settled, Rejection>>),
-    /// How many tasks of a filter were changed, and where the next entry begins; 0 at the end.
+    /// How many tasks matching a filter were changed, and where the next entry resumes (0 when done).
     ActedOnAll {
         tasks: u64,
         next_after_seq: u64,
     },
     Written(Result<WriteResult, WriteRejection>),
-    /// The queue as its new rules leave it.
+    /// The queue with its new settings.
     Queue(Result<Encoded<v1::Queue>, Rejection>),
-    /// The schedule as it was set, or as it was before it was deleted, if there was one.
+    /// The schedule that was set, or the one that was deleted if it existed.
     Schedule(Result<Option<ScheduleRow>, Rejection>),
 }
 
@@ -35,7 +35,7 @@ pub enum Outcome {
 pub struct Created {
     pub id: TaskId,
     pub revision: u64,
-    /// The same task was there already: this was a retry.
+    /// Whether the task already existed.
     pub existed: bool,
 }
 
@@ -47,7 +47,7 @@ pub struct Claimed<T = TaskRef> {
 }
 
 impl<T> Claimed<T> {
-    /// The same lease with its task in another form.
+    /// Converts the task and keeps the lease.
     pub fn with<U>(self, task: impl FnOnce(T) -> U) -> Claimed<U> {
         Claimed {
             task: task(self.task),
@@ -57,7 +57,7 @@ impl<T> Claimed<T> {
     }
 }
 
-/// Names a task that a claim has got. Every member applies the claim, and only the leader makes an answer of it.
+/// Identifies a claimed task. Every member applies the claim, but only the leader builds the full response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskRef {
     pub seq: Seq,
@@ -73,12 +73,13 @@ pub struct Settled {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteResult {
-    /// False if a condition was not met, a record was leased by another, or an add went beyond its `max`.
+    /// False if a condition failed, a record was leased by someone else, or an add exceeded its `max`.
     pub done: bool,
-    /// The revision of the write, which is the token of each lease it acquired; if it was not done, that of `found`.
+    /// The transaction's revision, which is also the token of any lease it acquired. If not `done`, the revision at
+    /// which `found` was read.
     pub revision: u64,
     /// The new value of each add, in order.
     pub added: Vec<i64>,
-    /// The records that stood in the direction. A key without a record is not in here.
+    /// The records that blocked the transaction. Missing keys are omitted.
     pub found: Vec<Record>,
 }

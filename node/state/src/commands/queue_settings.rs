@@ -6,7 +6,7 @@ use taskstore_api::v1::{self, Queue};
 use crate::model::{Encoded, Name, Rejection, SettingsRow};
 use crate::store::{Footprint, State};
 
-/// Changes the rules of a queue, which comes into being if it is not there.
+/// Creates the queue if it does not exist.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ConfigureQueue {
     pub namespace: Name,
@@ -21,21 +21,21 @@ pub enum SettingsChange {
 }
 
 impl State {
-    /// Changes what a user has set. Returns the queue as its new rules leave it.
+    /// Returns the queue with its new settings.
     pub(crate) fn configure_queue(&mut self, set: ConfigureQueue) -> Result<Queue, Rejection> {
         let queue = self.queue_id(&set.namespace, &set.queue);
-        let before = queue.and_then(|queue| self.tables.rules.get(&queue));
+        let before = queue.and_then(|queue| self.tables.settings.get(&queue));
         let before = before.map_or_else(SettingsRow::default, |row| SettingsRow::clone(row));
         let mut row = before.clone();
         match set.change {
-            SettingsChange::Settings(rules) => {
-                row.rules = rules;
-                row.starts = self.starts_under(&before, &row);
+            SettingsChange::Settings(settings) => {
+                row.settings = settings;
+                row.starts = self.convert_starts(&before, &row);
             }
             SettingsChange::Paused(paused) => row.paused = paused,
         }
         let tasks = queue.map_or(0, |queue| self.index.queues[queue].unfinished());
-        if row.rules.0.ordered != before.rules.0.ordered && tasks > 0 {
+        if row.settings.0.ordered != before.settings.0.ordered && tasks > 0 {
             let queue = set.queue;
             return Err(Rejection::QueueInUse { queue, tasks });
         }
@@ -43,11 +43,11 @@ impl State {
             row.queue = match queue {
                 Some(queue) => queue,
                 None => {
-                    let room = Footprint {
+                    let footprint = Footprint {
                         queues: 1,
                         ..Footprint::default()
                     };
-                    self.check_capacity(&set.namespace, &room)?;
+                    self.check_capacity(&set.namespace, &footprint)?;
                     self.add_queue(&set.namespace, set.queue.clone())
                 }
             };

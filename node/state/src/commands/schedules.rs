@@ -1,4 +1,4 @@
-//! Sets, deletes and ticks schedules. The commands are persisted as postcard: variants and fields are only ever appended.
+//! Sets, deletes and ticks schedules. The commands are persisted as postcard: only append variants and fields.
 
 use std::sync::Arc;
 
@@ -24,9 +24,9 @@ pub enum ScheduleChange {
         namespace: Name,
         name: Name,
     },
-    /// Ticks of different schedules.
+    /// At most one tick per schedule. Up to feature level 4.
     Tick(#[serde(with = "ticks")] Vec<ScheduleTick>),
-    /// Ticks of different schedules, from feature level 5 on.
+    /// At most one tick per schedule. From feature level 5 on.
     TickAll(Vec<ScheduleTick>),
 }
 
@@ -45,9 +45,9 @@ impl ScheduleChange {
 pub struct SetSchedule {
     pub namespace: Name,
     pub name: Name,
-    /// An encoded `v1::Schedule` with what the user has set.
+    /// The user's encoded `v1::Schedule`.
     pub definition: Bytes,
-    /// Wall time of the first tick, which the leader adds; 0: there is none.
+    /// Wall time of the first tick, filled in by the leader, or 0 if there is none.
     pub next_ms: u64,
 }
 
@@ -84,7 +84,7 @@ impl State {
         };
         if let Some(before) = &before {
             row.last_ms = before.last_ms;
-            // A schedule of every hour that is set again every few minutes must still tick.
+            // An hourly schedule that is set again every few minutes must still tick.
             if before.next_ms != WallTime::NONE && has_same_ticks(before, &row) {
                 (row.next_ms, row.due_ms) = (before.next_ms, before.due_ms);
             }
@@ -98,22 +98,21 @@ impl State {
         Ok(row)
     }
 
-    /// Checks whether the store has room for the schedule. A full store still takes changes that make a schedule no
-    /// larger.
+    /// A full store still accepts changes that do not make a schedule larger.
     fn check_schedule_capacity(
         &self,
         namespace: &Name,
         before: Option<&ScheduleRow>,
         row: &ScheduleRow,
     ) -> Result<(), Rejection> {
-        let bounds = &self.bounds;
-        if before.is_none() && self.tables.schedules.len() >= bounds.schedules_max {
-            return Err(self.at_limit(LimitKind::Schedules, bounds.schedules_max as u64));
+        let limits = &self.limits;
+        if before.is_none() && self.tables.schedules.len() >= limits.schedules_max {
+            return Err(self.at_limit(LimitKind::Schedules, limits.schedules_max as u64));
         }
         let (old, new) = (before.map_or(0, ScheduleRow::bytes), row.bytes());
-        let most = bounds.schedules_bytes_max;
-        if new > old && self.tables.schedules.bytes() - old + new > most {
-            return Err(self.at_limit(LimitKind::ScheduleBytes, most));
+        let max = limits.schedules_bytes_max;
+        if new > old && self.tables.schedules.bytes() - old + new > max {
+            return Err(self.at_limit(LimitKind::ScheduleBytes, max));
         }
         self.check_namespace_capacity(namespace)
     }
@@ -133,7 +132,7 @@ impl State {
             row.due_ms = self.now().delay_time_ms.after(SCHEDULE_RETRY_MS);
             return self.put_schedule(row);
         }
-        // If another task has the id or the unique key, the tick has created none, and the schedule only moves on.
+        // If another task has the id or the unique key, the tick creates nothing and the schedule just advances.
         match created {
             Some(Ok(created)) if created.id == id => row.last_ms = row.next_ms,
             Some(Ok(created)) => self.retry_now(&namespace, created.id),
@@ -144,18 +143,18 @@ impl State {
         self.put_schedule(row);
     }
 
-    /// A task that failed and has the unique key need not wait any longer: otherwise one failure would hold up its
-    /// schedule for the whole wait. From feature level 5 on.
+    /// From feature level 5 on, a tick ends the backoff of a failed task that holds its unique key. Otherwise one
+    /// failure would block the schedule for the whole backoff.
     fn retry_now(&mut self, namespace: &Name, id: TaskId) {
         let found = self.task(namespace, &id);
         let has_failed = found.is_some_and(|row| row.state() == TaskState::Retryable);
         if has_failed && self.feature_level() >= 5 {
-            // Such a task can always be run.
+            // This cannot fail for a retryable task.
             let _ = self.act_on(namespace, id, Action::Run);
         }
     }
 
-    /// The delay time at which the wall time will be `wall_time_ms`, unless somebody sets a clock meanwhile.
+    /// The delay time that corresponds to `wall_time_ms`, assuming that the clock is not set in between.
     fn due_at(&self, wall_time_ms: WallTime) -> DelayTime {
         let now = self.now();
         let ahead_ms = wall_time_ms.since(now.wall_time_ms);

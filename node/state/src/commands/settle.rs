@@ -1,5 +1,5 @@
-//! Settle and extend: only the holder of the current lease token decides about a task (I7), and its
-//! decision takes effect once (I8).
+//! Settles tasks and extends their leases. Only the current lease token is accepted (I7), and a settle is idempotent
+//! (I8).
 
 use std::sync::Arc;
 
@@ -27,67 +27,6 @@ pub struct Settle {
     pub action: SettleAction,
 }
 
-impl Settle {
-    pub(crate) fn check(self, state: &State) -> Result<SettlePlan, Rejection> {
-        let Settle { lease, action } = self;
-        let row = state.leased(&lease)?;
-        // A discarded task accepts only a late completion.
-        let is_over = row.state() == TaskState::Discarded;
-        let counts = !is_over || matches!(action, SettleAction::Complete { .. });
-        if state.holds(row, &lease) || (counts && state.may_resume(row, &lease)) {
-            return Ok(SettlePlan::Now {
-                seq: row.seq,
-                action,
-            });
-        }
-        let before = settled_before(row, &lease, &action);
-        before
-            .map(SettlePlan::Before)
-            .ok_or(Rejection::LeaseLost { id: lease.id })
-    }
-
-    pub(crate) fn act(state: &mut State, plan: SettlePlan) -> Settled {
-        let (seq, action) = match plan {
-            SettlePlan::Before(settled) => return settled,
-            SettlePlan::Now { seq, action } => (seq, action),
-        };
-        let (now, revision) = (state.now(), state.revision());
-        let back_off = state.settings_of(seq).back_off;
-        let kind = kind(&action);
-        let is_low_on_memory = state.index.kept_bytes > state.bounds.results_bytes_max / 2;
-        let settled = state.update(seq, |row| {
-            let error_before = match kind {
-                // A release leaves the last error as it is.
-                SettleKind::Release => None,
-                _ => row.history_mut().error.take(),
-            };
-            settle_row(row, action, now, back_off, is_low_on_memory);
-            let state_now = row.state();
-            let history = row.history_mut();
-            history.last_settle = Some(LastSettle {
-                token: history.token,
-                kind,
-                state: state_now,
-                revision,
-            });
-            (row.queue, state_now, error_before)
-        });
-        let (queue, state_now, error_before) =
-            settled.expect("the planned task exists");
-        let failed = kind == SettleKind::Fail;
-        if kind != SettleKind::Release {
-            state.record_outcome(seq, error_before, failed.then_some(now.wall_time_ms));
-        }
-        if failed {
-            state.totals(queue, |totals| totals.failed += 1);
-        }
-        Settled {
-            state: state_now,
-            revision,
-        }
-    }
-}
-
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum SettleAction {
     Complete {
@@ -98,16 +37,39 @@ pub enum SettleAction {
         retry_after_ms: Option<u64>,
         discard: bool,
     },
-    /// Back to available: no attempt, no abandonment.
+    /// Makes the task available again, counting neither an attempt nor a lease expiration.
     Release,
-    /// A release after a wait.
+    /// A release with a delay.
     ReleaseLater {
         delay_ms: u64,
     },
 }
 
+pub enum SettlePlan {
+    /// A retry of a settle that was already applied.
+    Repeat(Settled),
+    New {
+        seq: Seq,
+        action: SettleAction,
+    },
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Extend {
+    pub lease: Lease,
+    /// 0 renews the lease for its original duration.
+    pub lease_ms: u64,
+}
+
+pub struct ExtendPlan {
+    pub seq: Seq,
+    lease_ms: u64,
+    /// Empty keeps the current progress.
+    pub progress: String,
+}
+
 impl SettleAction {
-    /// Bytes that the caller brings along.
+    /// The size of the caller's result or error.
     pub fn bytes(&self) -> usize {
         match self {
             SettleAction::Complete { result } => result.len(),
@@ -117,32 +79,85 @@ impl SettleAction {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Extend {
-    pub lease: Lease,
-    /// 0: the task's own.
-    pub lease_ms: u64,
+impl Settle {
+    pub(crate) fn check(self, state: &State) -> Result<SettlePlan, Rejection> {
+        let Settle { lease, action } = self;
+        let row = state.leased(&lease)?;
+        // A discarded task accepts only a late completion.
+        let is_final = row.state() == TaskState::Discarded;
+        let accepts_late = !is_final || matches!(action, SettleAction::Complete { .. });
+        if state.holds(row, &lease) || (accepts_late && state.may_resume(row, &lease)) {
+            return Ok(SettlePlan::New {
+                seq: row.seq,
+                action,
+            });
+        }
+        let before = previous_settle(row, &lease, &action);
+        before
+            .map(SettlePlan::Repeat)
+            .ok_or(Rejection::LeaseLost { id: lease.id })
+    }
+
+    pub(crate) fn act(state: &mut State, plan: SettlePlan) -> Settled {
+        let (seq, action) = match plan {
+            SettlePlan::Repeat(settled) => return settled,
+            SettlePlan::New { seq, action } => (seq, action),
+        };
+        let (now, revision) = (state.now(), state.revision());
+        let back_off = state.settings_of(seq).back_off;
+        let kind = kind(&action);
+        let is_low_on_memory = state.index.result_bytes > state.limits.results_bytes_max / 2;
+        let settled = state.update(seq, |row| {
+            let error_before = match kind {
+                // A release leaves the last error as it is.
+                SettleKind::Release => None,
+                _ => row.history_mut().error.take(),
+            };
+            settle_row(row, action, now, back_off, is_low_on_memory);
+            let task_state = row.state();
+            let history = row.history_mut();
+            history.last_settle = Some(LastSettle {
+                token: history.token,
+                kind,
+                state: task_state,
+                revision,
+            });
+            (row.queue, task_state, error_before)
+        });
+        let (queue, task_state, error_before) = settled.expect("the planned task exists");
+        let failed = kind == SettleKind::Fail;
+        if kind != SettleKind::Release {
+            state.record_outcome(seq, error_before, failed.then_some(now.wall_time_ms));
+        }
+        if failed {
+            state.totals(queue, |totals| totals.failed += 1);
+        }
+        Settled {
+            state: task_state,
+            revision,
+        }
+    }
 }
 
 impl Extend {
     pub(crate) fn check(self, state: &State) -> Result<ExtendPlan, Rejection> {
         let row = state.leased(&self.lease)?;
-        let is_over = row.state() == TaskState::Discarded;
-        // Another task may have started since the lease ran out, and taken the last place that the queue has.
+        let is_final = row.state() == TaskState::Discarded;
+        // Since the lease expired, another task may have taken the last concurrency slot.
         let may_run_again =
-            !is_over && state.may_resume(row, &self.lease) && state.has_free_slot(row);
+            !is_final && state.may_resume(row, &self.lease) && state.has_free_slot(row);
         let has_time = state.run_until_ms(row.seq) > state.now().lease_time_ms;
         if !has_time || !may_run_again && !state.holds(row, &self.lease) {
             return Err(Rejection::LeaseLost { id: self.lease.id });
         }
-        let given_ms = row
+        let granted_ms = row
             .history()
             .phase
             .running()
-            .and_then(|(_, given_ms)| given_ms);
+            .and_then(|(_, granted_ms)| granted_ms);
         let lease_ms = match self.lease_ms {
-            0 => given_ms.unwrap_or(row.lease_ms).into(),
-            asked => asked,
+            0 => granted_ms.unwrap_or(row.lease_ms).into(),
+            requested => requested,
         };
         Ok(ExtendPlan {
             seq: row.seq,
@@ -151,7 +166,7 @@ impl Extend {
         })
     }
 
-    /// Returns the lease now held, in milliseconds from this entry.
+    /// Returns the granted lease duration in milliseconds.
     pub(crate) fn act(state: &mut State, plan: ExtendPlan) -> u64 {
         let ExtendPlan {
             seq,
@@ -165,34 +180,18 @@ impl Extend {
             Phase::Running(running) | Phase::RunningFor(running, _) => {
                 running.deadline_ms = until_ms;
             }
-            // The claim that the lease came from is not known any more, so its retry gets other tasks.
-            ran_out => {
-                *ran_out = Phase::Running(RunningLease {
+            // The original claim id is gone, so a retry of that claim gets other tasks.
+            expired => {
+                *expired = Phase::Running(RunningLease {
                     deadline_ms: until_ms,
                     holder: Arc::default(),
-                    place: 0,
+                    position: 0,
                 });
             }
         });
         state.set_progress(seq, &progress);
         until_ms.since(now_ms)
     }
-}
-
-pub enum SettlePlan {
-    /// The lease has settled the task in this direction before: this is a retry.
-    Before(Settled),
-    Now {
-        seq: Seq,
-        action: SettleAction,
-    },
-}
-
-pub struct ExtendPlan {
-    pub seq: Seq,
-    lease_ms: u64,
-    /// Empty keeps the progress that the task has.
-    pub progress: String,
 }
 
 impl TaskRow {
@@ -208,7 +207,7 @@ impl TaskRow {
 }
 
 impl State {
-    /// Extends a lease. Returns its length in milliseconds.
+    /// Returns the granted lease duration in milliseconds.
     pub(crate) fn extend(
         &mut self,
         by: Option<&Caller>,
@@ -231,8 +230,8 @@ impl State {
         })
     }
 
-    /// Whether the lease ran out and nobody else has had the task since, in the same incarnation. From feature level 2
-    /// on its worker may go on as if it had been in time.
+    /// From feature level 2 on, a worker may continue after its lease has expired, provided that nobody else has
+    /// claimed the task since and the incarnation is the same.
     fn may_resume(&self, row: &TaskRow, lease: &Lease) -> bool {
         let history = row.history();
         let has_run_out = match row.state() {
@@ -247,8 +246,8 @@ impl State {
             && lease.token.incarnation() == Token(self.revision()).incarnation()
     }
 
-    /// A token of this very entry cannot have reached its holder yet: whoever names it has guessed, and a
-    /// second lease within the entry would carry the same one.
+    /// Rejects the token of the entry being applied. No worker can have received it yet, so it was guessed, and a
+    /// second lease in this entry would have the same token.
     fn holds(&self, row: &TaskRow, lease: &Lease) -> bool {
         row.state() == TaskState::Running
             && row.history().token == lease.token.0
@@ -256,7 +255,7 @@ impl State {
     }
 }
 
-fn settled_before(row: &TaskRow, lease: &Lease, action: &SettleAction) -> Option<Settled> {
+fn previous_settle(row: &TaskRow, lease: &Lease, action: &SettleAction) -> Option<Settled> {
     let last = row.history().last_settle?;
     (last.token == lease.token.0 && last.kind == kind(action)).then_some(Settled {
         state: last.state,
@@ -279,7 +278,7 @@ fn settle_row(
     back_off: BackOff,
     is_low_on_memory: bool,
 ) {
-    let (seq, is_over) = (row.seq, row.is_finished_by(&action));
+    let (seq, is_final) = (row.seq, row.is_finished_by(&action));
     let history = row.history_mut();
     match action {
         SettleAction::Complete { result } => {
@@ -294,14 +293,14 @@ fn settle_row(
             ..
         } => {
             history.failures += 1;
-            let error_bytes_max = match (is_low_on_memory, is_over) {
+            let error_bytes_max = match (is_low_on_memory, is_final) {
                 (true, false) => ERROR_BYTES_CROWDED,
                 (true, true) if now.level >= 2 => ERROR_BYTES_DISCARDED_CROWDED,
                 _ => error.len(),
             };
             error.truncate(error.floor_char_boundary(error_bytes_max));
             history.error = (!error.is_empty()).then(|| error.into());
-            history.phase = if is_over {
+            history.phase = if is_final {
                 now.discarded()
             } else {
                 let wait_ms =

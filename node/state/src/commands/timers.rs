@@ -1,5 +1,5 @@
-//! What happens as time passes: leases and attempts time out, and delayed tasks fall due. It runs at the start of each
-//! entry, for at most `tick_items_max` items of each kind.
+//! Timers: leases expire, attempts time out and delayed tasks become due. They run at the start of each entry, for at
+//! most `tick_items_max` items of each kind.
 
 use super::settle::{Settle, SettleAction, SettlePlan};
 use crate::index::first_until;
@@ -7,12 +7,12 @@ use crate::model::{LeaseTime, Seq, WallTime, failure};
 use crate::store::State;
 use limits::ABANDONMENTS_MAX;
 
-/// The earliest moment of each clock at which an entry would move something.
+/// The earliest time on each clock at which a timer fires.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Deadlines {
     pub lease_time_ms: Option<LeaseTime>,
     pub wall_time_ms: Option<WallTime>,
-    /// The wall time at which the leader should look at the schedules.
+    /// The wall time at which the next schedule is due.
     pub schedule_ms: Option<WallTime>,
 }
 
@@ -38,18 +38,18 @@ impl State {
     pub fn next_deadlines(&self) -> Deadlines {
         let meta = &self.tables.meta;
         let index = &self.index;
-        let discarded_ms_max = self.bounds.discarded_age_ms_max;
+        let discarded_ms_max = self.limits.discarded_age_ms_max;
         let with_payload = index.ended_with_payload.first();
         let delays = index.delays.first().map(|(until, _)| *until);
-        let starts_again = index.starts_again.first().map(|(at, _)| *at);
-        let ends = self.record_index.ends.first();
+        let rate_limited = index.rate_limited.first().map(|(at, _)| *at);
+        let expirations = self.record_index.expirations.first();
         let moments = [
             index.due.first().map(|(at, _)| *at),
             self.next_expiration().map(|(at, _)| at),
             delays.map(|until| meta.wall_time_at(until)),
-            starts_again.map(|at| meta.wall_time_at(at)),
-            ends.map(|row| meta.wall_time_at(row.end_ms)),
-            index.kept_until.first().map(|(until, _)| *until),
+            rate_limited.map(|at| meta.wall_time_at(at)),
+            expirations.map(|row| meta.wall_time_at(row.end_ms)),
+            index.retained_until.first().map(|(until, _)| *until),
             with_payload.map(|(ended, _)| ended.after(discarded_ms_max)),
             (!self.overfull.is_empty()).then_some(WallTime(0)),
         ];
@@ -65,26 +65,9 @@ impl State {
         }
     }
 
-    /// Ends an attempt that takes too long, as if it had failed. Returns whether it does.
-    pub(crate) fn time_out(&mut self, seq: Seq) -> bool {
-        if self.run_until_ms(seq) > self.now().lease_time_ms {
-            return false;
-        }
-        let fail = SettlePlan::Now {
-            seq,
-            action: SettleAction::Fail {
-                error: failure::TIMED_OUT.into(),
-                retry_after_ms: None,
-                discard: false,
-            },
-        };
-        Settle::act(self, fail);
-        true
-    }
-
     pub(crate) fn expire_leases(&mut self) {
         let now = self.now().lease_time_ms;
-        for _ in 0..self.bounds.tick_items_max {
+        for _ in 0..self.limits.tick_items_max {
             let Some(seq) = first_until(&self.index.leases, now) else {
                 return;
             };
@@ -97,23 +80,23 @@ impl State {
             return;
         }
         let now = self.now();
-        let rules = self.settings_of(seq);
+        let settings = self.settings_of(seq);
         let ended = self.update(seq, |row| {
-            let (most, wait_ms) = match now.level {
+            let (max, wait_ms) = match now.level {
                 2.. => {
-                    let most = ABANDONMENTS_MAX.max(row.attempts_max.into());
+                    let max = ABANDONMENTS_MAX.max(row.attempts_max.into());
                     let crashes = row.history().abandonments + 1;
-                    let wait_ms = rules.back_off.wait_ms(crashes, seq);
-                    (rules.crashes_max.unwrap_or(most), wait_ms)
+                    let wait_ms = settings.back_off.wait_ms(crashes, seq);
+                    (settings.crashes_max.unwrap_or(max), wait_ms)
                 }
                 ..2 => (ABANDONMENTS_MAX, 0),
             };
             let history = row.history_mut();
             history.abandonments += 1;
-            let error_before = match history.abandonments >= most {
+            let error_before = match history.abandonments >= max {
                 true => {
                     history.phase = now.discarded();
-                    let error = failure::leases_ran_out(now.level, most);
+                    let error = failure::too_many_expirations(now.level, max);
                     Some(history.error.replace(error.into()))
                 }
                 false => {
@@ -132,9 +115,26 @@ impl State {
         self.totals(queue, |totals| totals.abandoned += 1);
     }
 
+    /// Fails the attempt if it has exceeded its timeout, and returns whether it did.
+    pub(crate) fn time_out(&mut self, seq: Seq) -> bool {
+        if self.run_until_ms(seq) > self.now().lease_time_ms {
+            return false;
+        }
+        let fail = SettlePlan::New {
+            seq,
+            action: SettleAction::Fail {
+                error: failure::TIMED_OUT.into(),
+                retry_after_ms: None,
+                discard: false,
+            },
+        };
+        Settle::act(self, fail);
+        true
+    }
+
     pub(crate) fn release_due(&mut self) {
         let now = self.now();
-        for _ in 0..self.bounds.tick_items_max {
+        for _ in 0..self.limits.tick_items_max {
             let due = first_until(&self.index.due, now.wall_time_ms);
             let delayed = || first_until(&self.index.delays, now.delay_time_ms);
             let Some(seq) = due.or_else(delayed) else {

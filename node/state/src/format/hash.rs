@@ -1,6 +1,6 @@
-//! The hash of a row: 128 bits of XXH3 over its table and its persisted bytes. Rows' hashes are added up, so the sum
-//! does not depend on order and follows a change by one subtraction and one addition. It tells members and copies that
-//! differ by accident; who could forge one has other ways.
+//! The state hash. Each row hashes to 128 bits of XXH3 over its table tag and stored bytes. Row hashes are summed, so
+//! the total is independent of order and can be updated incrementally. It detects accidental divergence and corruption,
+//! not tampering.
 
 use std::borrow::Cow;
 
@@ -10,13 +10,13 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::row::Row;
 use crate::model::{Meta, TaskRow};
 
-/// The byte before those of `Meta`.
+/// The tag byte of `Meta`.
 const META: u8 = 1;
 
-/// The byte that state_now for the first table.
+/// The tag byte of the first table.
 const TABLES_FROM: u8 = 2;
 
-/// The hash of a state whose rows come one by one, without keeping them.
+/// Computes the state hash from a stream of rows.
 #[derive(Debug, Default)]
 pub struct RowsHash {
     sum: u128,
@@ -48,7 +48,7 @@ pub(crate) fn row_hash(row: &Row<'_>, scratch: &mut Vec<u8>) -> u128 {
 }
 
 impl TaskRow {
-    /// Computes the hash from_start after a change, keeps and returns it.
+    /// Recomputes, stores and returns the row's hash.
     pub(crate) fn rehash(&mut self, scratch: &mut Vec<u8>) -> u128 {
         let hash = row_hash(&Row::Task(Cow::Borrowed(self)), scratch);
         self.hash = hash.to_le_bytes();

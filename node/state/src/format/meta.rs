@@ -1,4 +1,4 @@
-//! The persisted form of `Meta`. Each feature level that has more fields appends them.
+//! The stored form of `Meta`. Later feature levels append their fields.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -46,8 +46,8 @@ impl Serialize for Meta {
 
 impl<'de> Deserialize<'de> for Meta {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Meta, D::Error> {
-        struct Parts;
-        impl<'de> Visitor<'de> for Parts {
+        struct MetaVisitor;
+        impl<'de> Visitor<'de> for MetaVisitor {
             type Value = Meta;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -78,6 +78,6 @@ impl<'de> Deserialize<'de> for Meta {
                 })
             }
         }
-        deserializer.deserialize_tuple(3, Parts)
+        deserializer.deserialize_tuple(3, MetaVisitor)
     }
 }

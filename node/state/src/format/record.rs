@@ -7,16 +7,16 @@ use serde_bytes::Bytes;
 
 use crate::model::{DelayTime, LeaseRow, NamespaceId, RecordRow};
 
-/// Persisted as postcard: fields are only ever appended, also in `StoredValue`.
+/// Persisted as postcard: only append fields, here and in `StoredValue`.
 #[derive(Serialize, Deserialize)]
 struct StoredRecord<'a> {
     namespace: NamespaceId,
     #[serde(borrow)]
     key: &'a str,
     revision: u64,
-    /// `None` in a mark.
+    /// `None` for a tombstone.
     #[serde(borrow)]
-    kept: Option<StoredValue<'a>>,
+    content: Option<StoredValue<'a>>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -29,36 +29,39 @@ struct StoredValue<'a> {
 
 impl Serialize for RecordRow {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let kept = StoredValue {
+        let content = StoredValue {
             value: Bytes::new(self.value()),
             end_ms: self.end_ms,
             lease: self.lease.as_deref().map(Cow::Borrowed),
         };
-        let written = StoredRecord {
+        let stored = StoredRecord {
             namespace: self.namespace,
             key: self.key(),
             revision: self.revision,
-            kept: (!self.removed).then_some(kept),
+            content: (!self.removed).then_some(content),
         };
-        written.serialize(serializer)
+        stored.serialize(serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for RecordRow {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<RecordRow, D::Error> {
-        let written = StoredRecord::deserialize(deserializer)?;
-        let key_bytes = u16::try_from(written.key.len());
+        let stored = StoredRecord::deserialize(deserializer)?;
+        let key_bytes = u16::try_from(stored.key.len());
         key_bytes.map_err(serde::de::Error::custom)?;
-        let value = written.kept.as_ref().map_or(&b""[..], |kept| kept.value);
-        let row = RecordRow::new(written.namespace, written.revision, written.key, value);
-        Ok(match written.kept {
+        let value = stored
+            .content
+            .as_ref()
+            .map_or(&b""[..], |content| content.value);
+        let row = RecordRow::new(stored.namespace, stored.revision, stored.key, value);
+        Ok(match stored.content {
             None => RecordRow {
                 removed: true,
                 ..row
             },
-            Some(kept) => RecordRow {
-                end_ms: kept.end_ms,
-                lease: kept.lease.map(|lease| Box::new(lease.into_owned())),
+            Some(content) => RecordRow {
+                end_ms: content.end_ms,
+                lease: content.lease.map(|lease| Box::new(lease.into_owned())),
                 ..row
             },
         })

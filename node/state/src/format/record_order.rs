@@ -1,4 +1,4 @@
-//! Rows of records in several orders. An order holds pointers, so one more of them costs little.
+//! Sorted sets of records. Each holds only pointers, so an extra sort order is cheap.
 
 use std::cmp::Ordering;
 use std::marker::PhantomData;
@@ -9,11 +9,11 @@ use imbl::OrdSet;
 
 use crate::model::{Direction, RecordRow};
 
-/// Two numbers that differ by order, then the bytes of the key.
+/// Two numbers that depend on the order, then the record's key.
 pub type SortKey<'a> = (u64, u64, &'a [u8]);
 
 pub trait RecordOrder: Clone + 'static {
-    fn rank(row: &RecordRow) -> SortKey<'_>;
+    fn sort_key(row: &RecordRow) -> SortKey<'_>;
 }
 
 macro_rules! orders {
@@ -23,7 +23,7 @@ macro_rules! orders {
         pub struct $name;
 
         impl RecordOrder for $name {
-            fn rank($row: &RecordRow) -> SortKey<'_> {
+            fn sort_key($row: &RecordRow) -> SortKey<'_> {
                 ($first, $second, $row.key_bytes())
             }
         }
@@ -32,22 +32,22 @@ macro_rules! orders {
 
 orders! {
     ByKey: |row| (row.namespace.into(), 0);
-    /// In a namespace, the last change comes last.
+    /// By namespace, then revision.
     ByRevision: |row| (row.namespace.into(), row.revision);
-    /// In the whole store, the last change comes last.
+    /// By revision across all namespaces.
     ByAge: |row| (row.revision, row.namespace.into());
     ByExpiry: |row| (row.end_ms.0, row.namespace.into());
     ByDeadline: |row| (row.lease.as_ref().map_or(0, |lease| lease.deadline_ms.0), row.namespace.into());
 }
 
-/// Rows in one order. No two of them have the same rank.
+/// Records in one sort order. Sort keys are unique.
 #[derive(Debug, Clone, Default)]
 pub struct SortedRecords<O: RecordOrder>(OrdSet<SortedRow<O>>);
 
 #[derive(Debug, Clone)]
 struct SortedRow<O>(Arc<RecordRow>, PhantomData<O>);
 
-/// Finds a row by its rank alone.
+/// Looks up a row by its sort key alone.
 struct Probe<'a>(SortKey<'a>);
 
 impl<O: RecordOrder> SortedRecords<O> {
@@ -67,11 +67,11 @@ impl<O: RecordOrder> SortedRecords<O> {
         self.0.iter().map(|by| &by.0)
     }
 
-    pub fn get(&self, rank: SortKey<'_>) -> Option<&Arc<RecordRow>> {
-        self.0.get(&Probe(rank)).map(|by| &by.0)
+    pub fn get(&self, sort_key: SortKey<'_>) -> Option<&Arc<RecordRow>> {
+        self.0.get(&Probe(sort_key)).map(|by| &by.0)
     }
 
-    /// The rows from `first` on that come before `end`.
+    /// The rows from `first` (inclusive) to `end` (exclusive).
     pub fn range<'a>(
         &'a self,
         first: SortKey<'_>,
@@ -93,19 +93,19 @@ impl<O: RecordOrder> SortedRecords<O> {
     }
 
     pub(crate) fn remove(&mut self, row: &RecordRow) -> Option<Arc<RecordRow>> {
-        self.0.remove(&Probe(O::rank(row))).map(|by| by.0)
+        self.0.remove(&Probe(O::sort_key(row))).map(|by| by.0)
     }
 }
 
 impl<O: RecordOrder> SortedRow<O> {
-    fn rank(&self) -> SortKey<'_> {
-        O::rank(&self.0)
+    fn sort_key(&self) -> SortKey<'_> {
+        O::sort_key(&self.0)
     }
 }
 
 impl<O: RecordOrder> Ord for SortedRow<O> {
     fn cmp(&self, other: &SortedRow<O>) -> Ordering {
-        self.rank().cmp(&other.rank())
+        self.sort_key().cmp(&other.sort_key())
     }
 }
 
@@ -117,7 +117,7 @@ impl<O: RecordOrder> PartialOrd for SortedRow<O> {
 
 impl<O: RecordOrder> PartialEq for SortedRow<O> {
     fn eq(&self, other: &SortedRow<O>) -> bool {
-        self.rank() == other.rank()
+        self.sort_key() == other.sort_key()
     }
 }
 
@@ -125,12 +125,12 @@ impl<O: RecordOrder> Eq for SortedRow<O> {}
 
 impl<O: RecordOrder> Equivalent<SortedRow<O>> for Probe<'_> {
     fn equivalent(&self, by: &SortedRow<O>) -> bool {
-        self.0 == by.rank()
+        self.0 == by.sort_key()
     }
 }
 
 impl<O: RecordOrder> Comparable<SortedRow<O>> for Probe<'_> {
     fn compare(&self, by: &SortedRow<O>) -> Ordering {
-        self.0.cmp(&by.rank())
+        self.0.cmp(&by.sort_key())
     }
 }

@@ -1,4 +1,4 @@
-//! The rows of records, in persistent maps.
+//! The tables of records, tombstones and recent transactions.
 
 use std::borrow::Cow;
 
@@ -10,24 +10,24 @@ use crate::model::{NamespaceId, WriteRow};
 
 #[derive(Debug, Clone, Default)]
 pub struct RecordTables {
-    pub kept: SortedRecords<ByKey>,
+    pub live: SortedRecords<ByKey>,
     pub tombstones: SortedRecords<ByKey>,
-    /// By namespace, the revision of the newest mark that was dropped.
+    /// The revision of the newest dropped tombstone in each namespace.
     pub compacted: OrdMap<NamespaceId, u64>,
-    /// Writes of the last minutes, the oldest first.
+    /// Recent transactions, oldest first.
     pub writes: Vector<WriteRow>,
-    /// Sum of the hashes of all rows here.
+    /// The sum of the hashes of these rows.
     pub(crate) hash: u128,
 }
 
 impl RecordTables {
     pub fn rows(&self) -> impl Iterator<Item = Row<'_>> {
-        let records = self.kept.iter().chain(self.tombstones.iter());
+        let records = self.live.iter().chain(self.tombstones.iter());
         let compacted = self.compacted.iter();
         let writes = self.writes.iter();
         records
             .map(|row| Row::Record(Cow::Borrowed(row)))
-            .chain(compacted.map(|(namespace, revision)| Row::Forgotten(*namespace, *revision)))
+            .chain(compacted.map(|(namespace, revision)| Row::Compacted(*namespace, *revision)))
             .chain(writes.map(|row| Row::Write(Cow::Borrowed(row))))
     }
 }

@@ -1,5 +1,5 @@
-//! The rows of all tables alike. The hash, snapshots, backups and restores carry rows without knowing their kinds. A
-//! new kind of row takes a variant here, a map in `Tables` and a check in `Loader`.
+//! A row of any table, so that hashing, snapshots and backups can handle all rows alike. A new kind of row needs a
+//! variant here, a map in `Tables` and a check in `Loader`.
 
 use std::borrow::Cow;
 use std::io;
@@ -12,13 +12,7 @@ use crate::model::{
     payload_hash,
 };
 
-/// The reason why the rows of a snapshot do not fit together.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct InvalidSnapshot(pub String);
-
-/// A row of any table, with its key in it. Persisted as postcard: the number of the table, then the row. Variants
-/// are only ever appended. Rows are loaded in the order of the variants, and in a table in the order of their keys.
+/// Persisted as postcard: only append variants. Rows are loaded in variant order, and by key within a table.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Row<'a> {
     Namespace(NamespaceId, Name),
@@ -26,15 +20,15 @@ pub enum Row<'a> {
     Task(Cow<'a, TaskRow>),
     /// From feature level 2 on.
     Key(Cow<'a, UniqueKeyRow>),
-    /// A record, or the mark of one that was removed.
+    /// A record or a tombstone.
     Record(Cow<'a, RecordRow>),
-    /// A namespace, and the revision up to which its tombstones are gone.
-    Forgotten(NamespaceId, u64),
-    /// A write of the last minutes with its answer.
+    /// A namespace, and the revision up to which its tombstones were dropped.
+    Compacted(NamespaceId, u64),
+    /// A recent transaction and its outcome.
     Write(Cow<'a, WriteRow>),
     // From feature level 3 on:
-    Rules(Cow<'a, SettingsRow>),
-    Tie(Cow<'a, LinksRow>),
+    Settings(Cow<'a, SettingsRow>),
+    Links(Cow<'a, LinksRow>),
     Turn(Cow<'a, TurnRow>),
     Parent(Cow<'a, ParentRow>),
     Schedule(Cow<'a, ScheduleRow>),
@@ -46,7 +40,7 @@ pub enum Row<'a> {
 }
 
 impl Row<'_> {
-    /// The payload that the store holds beside this row. Only tasks have one, until they are finished.
+    /// The payload stored alongside this row. Only tasks that can still run have one.
     pub fn payload(&self) -> Option<PayloadFacts> {
         match self {
             Row::Task(row) => row.payload(),
@@ -55,7 +49,7 @@ impl Row<'_> {
     }
 }
 
-/// How many rows there are of the tables that every snapshot names in its header. All others are only hashed.
+/// The row counts in a snapshot's header. Other tables are covered only by the hash.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RowCounts {
     pub namespaces: u64,
@@ -74,14 +68,19 @@ impl RowCounts {
     }
 }
 
+/// A snapshot's rows are inconsistent.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct InvalidSnapshot(pub String);
+
 impl From<InvalidSnapshot> for io::Error {
-    fn from(unfit: InvalidSnapshot) -> io::Error {
-        io::Error::new(io::ErrorKind::InvalidData, unfit.0)
+    fn from(invalid: InvalidSnapshot) -> io::Error {
+        io::Error::new(io::ErrorKind::InvalidData, invalid.0)
     }
 }
 
 impl PayloadFacts {
-    /// Refuses a payload that is not the one with which the task was created.
+    /// Checks a payload against the length and hash recorded when its task was created.
     pub fn check(&self, payload: &[u8]) -> Result<(), InvalidSnapshot> {
         if payload.len() == self.bytes && payload_hash(payload) == self.hash {
             return Ok(());

@@ -1,4 +1,4 @@
-//! A table of rows that are found by a key, with the sum of their hashes.
+//! A generic keyed table that maintains the sum of its row hashes.
 
 use std::borrow::Cow;
 use std::fmt::Debug;
@@ -13,6 +13,21 @@ use crate::model::{
     DetailsRow, ErrorsRow, LinksRow, Name, NamespaceId, ParentRow, QueueId, ScheduleRow, Seq,
     TurnRow, UniqueKeyRow,
 };
+
+pub trait Keyed: Clone + Debug {
+    type Key: Ord + Clone + Debug;
+    /// The table's name in error messages.
+    const TABLE: &'static str;
+
+    fn key(&self) -> Self::Key;
+
+    fn row(&self) -> Row<'_>;
+
+    /// The row's approximate memory use, if a limit applies to it.
+    fn bytes(&self) -> u64 {
+        0
+    }
+}
 
 macro_rules! keyed {
     ($($table:ident: $row:ty, $key:ty = |$of:ident| $value:expr $(, $bytes:expr)?;)*) => {$(
@@ -37,30 +52,15 @@ macro_rules! keyed {
     )*};
 }
 
-// A row of each table, its key, and its bytes if the store has a limit for them.
+// Each table's row type, key, and size if a limit applies to it.
 keyed! {
     Key: UniqueKeyRow, Seq = |row| row.seq;
-    Tie: LinksRow, Seq = |row| row.seq;
+    Links: LinksRow, Seq = |row| row.seq;
     Turn: TurnRow, (QueueId, Arc<str>) = |row| (row.queue, row.group.clone());
     Parent: ParentRow, Seq = |row| row.seq;
     Schedule: ScheduleRow, (NamespaceId, Name) = |row| (row.namespace, row.name.clone()), row.bytes();
     Errors: ErrorsRow, Seq = |row| row.seq, row.bytes();
     Details: DetailsRow, Seq = |row| row.seq, row.bytes();
-}
-
-pub trait Keyed: Clone + Debug {
-    type Key: Ord + Clone + Debug;
-    /// The name of the table in errors.
-    const TABLE: &'static str;
-
-    fn key(&self) -> Self::Key;
-
-    fn row(&self) -> Row<'_>;
-
-    /// The memory that the row takes, about, if the store has a limit for it.
-    fn bytes(&self) -> u64 {
-        0
-    }
 }
 
 #[derive(Debug, Clone)]
@@ -70,27 +70,8 @@ pub struct Table<R: Keyed> {
     bytes: u64,
 }
 
-impl<R: Keyed> Default for Table<R> {
-    fn default() -> Table<R> {
-        Table {
-            rows: OrdMap::new(),
-            hash: 0,
-            bytes: 0,
-        }
-    }
-}
-
-/// Only `set` and `take` change a table, because the hash has to follow.
-impl<R: Keyed> Deref for Table<R> {
-    type Target = OrdMap<R::Key, Arc<R>>;
-
-    fn deref(&self) -> &OrdMap<R::Key, Arc<R>> {
-        &self.rows
-    }
-}
-
 impl<R: Keyed> Table<R> {
-    /// Returns the row that the key had before.
+    /// Returns the replaced row.
     pub(crate) fn set(&mut self, row: R, scratch: &mut Vec<u8>) -> Option<Arc<R>> {
         self.hash = self.hash.wrapping_add(row_hash(&row.row(), scratch));
         self.bytes += row.bytes();
@@ -101,7 +82,7 @@ impl<R: Keyed> Table<R> {
     }
 
     pub(crate) fn take(&mut self, key: &R::Key, scratch: &mut Vec<u8>) -> Option<Arc<R>> {
-        // To remove what is not there would copy a part of the map.
+        // Removing a missing key would still copy part of the map.
         self.rows.get(key)?;
         let row = self.rows.remove(key)?;
         self.hash = self.hash.wrapping_sub(row_hash(&row.row(), scratch));
@@ -109,7 +90,7 @@ impl<R: Keyed> Table<R> {
         Some(row)
     }
 
-    /// Refuses a row of a snapshot that does not follow the last one, or whose owner `has_owner` says is not there.
+    /// Rejects a snapshot row that is out of order or has no owner.
     pub(crate) fn check_next(&self, row: &R, has_owner: bool) -> Result<(), InvalidSnapshot> {
         let is_next = self.get_max().is_none_or(|(last, _)| *last < row.key());
         match is_next && has_owner {
@@ -132,5 +113,24 @@ impl<R: Keyed> Table<R> {
 
     pub fn bytes(&self) -> u64 {
         self.bytes
+    }
+}
+
+impl<R: Keyed> Default for Table<R> {
+    fn default() -> Table<R> {
+        Table {
+            rows: OrdMap::new(),
+            hash: 0,
+            bytes: 0,
+        }
+    }
+}
+
+/// Read-only, because `set` and `take` must keep the hash up to date.
+impl<R: Keyed> Deref for Table<R> {
+    type Target = OrdMap<R::Key, Arc<R>>;
+
+    fn deref(&self) -> &OrdMap<R::Key, Arc<R>> {
+        &self.rows
     }
 }

@@ -1,5 +1,5 @@
-//! Everything the log has decided, in persistent maps: a copy costs a few pointers and stays as it was
-//! while the state goes on. A snapshot is written from such a copy.
+//! All replicated data, in persistent (copy-on-write) maps. A clone costs a few pointers and is unaffected by later
+//! changes, so snapshots are written from one.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -22,37 +22,36 @@ pub struct Tables {
     pub namespaces: OrdMap<NamespaceId, Name>,
     pub queues: OrdMap<QueueId, Arc<QueueRow>>,
     pub tasks: TaskTable,
-    /// The unique keys of tasks that have one, by their `seq`.
+    /// Unique keys by `seq`.
     pub keys: Table<UniqueKeyRow>,
-    /// The rules of those queues that have any, by queue.
-    pub rules: OrdMap<QueueId, Arc<SettingsRow>>,
-    /// The groups and parents of tasks, by their `seq`.
+    /// Only for queues that have settings.
+    pub settings: OrdMap<QueueId, Arc<SettingsRow>>,
+    /// Groups and parents by `seq`.
     pub links: Table<LinksRow>,
-    /// The turns of groups, by queue and group.
+    /// Each group's position in the fair queuing rotation.
     pub turns: Table<TurnRow>,
     pub parents: Table<ParentRow>,
-    /// The errors of the last attempts of tasks that have failed, by their `seq`.
+    /// Error histories by `seq`.
     pub errors: Table<ErrorsRow>,
-    /// Labels, limits of time and the like of tasks that have any, by their `seq`.
+    /// Labels, timeouts and progress by `seq`.
     pub details: Table<DetailsRow>,
-    /// Sum of the hashes of the rows in `tasks`.
+    /// The sum of the hashes of the rows in `tasks`.
     pub(crate) tasks_hash: u128,
     pub records: RecordTables,
-    /// The schedules by namespace and name.
     pub schedules: Table<ScheduleRow>,
-    /// The rules of access, if the store has any.
+    /// `None` disables authorization.
     pub access: Option<Arc<AccessRow>>,
 }
 
 impl Tables {
-    /// Every row, in the order in which they are loaded.
+    /// All rows in load order.
     pub fn rows(&self) -> impl Iterator<Item = Row<'_>> {
         let tasks = self.tasks.values();
-        self.few()
+        self.namespace_and_queue_rows()
             .chain(tasks.map(|row| Row::Task(Cow::Borrowed(row))))
             .chain(self.keys.all())
             .chain(self.records.rows())
-            .chain(self.rules())
+            .chain(self.settings())
             .chain(self.links.all())
             .chain(self.turns.all())
             .chain(self.parents.all())
@@ -67,13 +66,13 @@ impl Tables {
         row.map(|row| Row::Access(Cow::Borrowed(row)))
     }
 
-    fn rules(&self) -> impl Iterator<Item = Row<'_>> {
-        let rules = self.rules.values();
-        rules.map(|row| Row::Rules(Cow::Borrowed(row)))
+    fn settings(&self) -> impl Iterator<Item = Row<'_>> {
+        let settings = self.settings.values();
+        settings.map(|row| Row::Settings(Cow::Borrowed(row)))
     }
 
-    /// The rows of namespaces and queues, which are few enough to be hashed as a whole each time.
-    pub fn few(&self) -> impl Iterator<Item = Row<'_>> {
+    /// These rows are few enough to be rehashed every time.
+    pub fn namespace_and_queue_rows(&self) -> impl Iterator<Item = Row<'_>> {
         let namespaces = self.namespaces.iter();
         let queues = self.queues.values();
         namespaces
@@ -89,23 +88,22 @@ impl Tables {
         }
     }
 
-    /// The facts of a task's payload, while the store holds it.
+    /// Describes a task's payload, if it is still stored.
     pub fn payload(&self, seq: u64) -> Option<PayloadFacts> {
         self.tasks.get(Seq(seq))?.payload()
     }
 
-    /// All payloads that the store holds, in the order of their tasks.
+    /// Describes all stored payloads, in `seq` order.
     pub fn payloads(&self) -> impl Iterator<Item = PayloadFacts> {
         self.tasks.values().filter_map(|row| row.payload())
     }
 
-    /// Hash of everything here. Rows of tasks and records are summed as they change; queues, names and the rest are
-    /// added now, so it costs the number of queues.
+    /// The state hash. Most tables maintain their sums incrementally, so the cost is linear in the number of queues.
     pub fn hash(&self) -> u128 {
         let mut rows = RowsHash::default();
         rows.meta(&self.meta);
-        self.few()
-            .chain(self.rules())
+        self.namespace_and_queue_rows()
+            .chain(self.settings())
             .chain(self.access())
             .for_each(|row| rows.row(&row));
         let sums = [
@@ -123,7 +121,7 @@ impl Tables {
         sums.into_iter().fold(0, u128::wrapping_add)
     }
 
-    /// Computes `hash` from the rows, trusting no hash kept.
+    /// Recomputes `hash` from all rows, ignoring the cached sums.
     pub fn rehash(&self) -> u128 {
         let mut rows = RowsHash::default();
         rows.meta(&self.meta);

@@ -1,4 +1,4 @@
-//! The persisted form of a task row: what is hashed and written to snapshots.
+//! The stored form of a task, which is hashed and written to snapshots.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use crate::model::{
     History, InitialPhase, LastSettle, Phase, QueueId, Seq, TaskId, TaskRow, TaskTexts, WallTime,
 };
 
-/// Persisted as postcard: fields are only ever appended.
+/// Persisted as postcard: only append fields.
 #[derive(Serialize, Deserialize)]
 struct StoredTask<'a> {
     seq: Seq,
@@ -36,7 +36,7 @@ struct StoredTask<'a> {
 impl Serialize for TaskRow {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let history = self.history();
-        let written = StoredTask {
+        let stored = StoredTask {
             seq: self.seq,
             queue: self.queue,
             id: self.id.clone(),
@@ -57,40 +57,40 @@ impl Serialize for TaskRow {
             last_settle: history.last_settle,
             error: history.error.as_deref().map(Cow::Borrowed),
         };
-        written.serialize(serializer)
+        stored.serialize(serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for TaskRow {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<TaskRow, D::Error> {
-        let written = StoredTask::deserialize(deserializer)?;
+        let stored = StoredTask::deserialize(deserializer)?;
         let history = History {
-            phase: written.phase.into_owned(),
-            failures: written.failures,
-            abandonments: written.abandonments,
-            token: written.token,
-            last_settle: written.last_settle,
-            error: written.error.map(|text| text.into()),
+            phase: stored.phase.into_owned(),
+            failures: stored.failures,
+            abandonments: stored.abandonments,
+            token: stored.token,
+            last_settle: stored.last_settle,
+            error: stored.error.map(|text| text.into()),
         };
         let texts = TaskTexts {
-            kind: written.kind.into(),
-            content_type: written.content_type.into(),
+            kind: stored.kind.into(),
+            content_type: stored.content_type.into(),
         };
         let mut row = TaskRow {
-            seq: written.seq,
-            revision: written.revision,
-            created_ms: written.created_ms,
-            not_before_ms: written.not_before_ms,
-            payload_hash: written.payload_hash,
+            seq: stored.seq,
+            revision: stored.revision,
+            created_ms: stored.created_ms,
+            not_before_ms: stored.not_before_ms,
+            payload_hash: stored.payload_hash,
             hash: [0; 16],
-            id: written.id,
+            id: stored.id,
             texts: Arc::new(texts),
             history: None,
-            lease_ms: written.lease_ms.try_into().map_err(de::Error::custom)?,
-            queue: written.queue,
-            payload_bytes: written.payload_bytes,
-            attempts_max: written.attempts_max.try_into().map_err(de::Error::custom)?,
-            priority: written.priority,
+            lease_ms: stored.lease_ms.try_into().map_err(de::Error::custom)?,
+            queue: stored.queue,
+            payload_bytes: stored.payload_bytes,
+            attempts_max: stored.attempts_max.try_into().map_err(de::Error::custom)?,
+            priority: stored.priority,
             fresh: InitialPhase::Available,
         };
         row.set_history(history);

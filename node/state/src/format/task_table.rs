@@ -1,5 +1,5 @@
-//! The rows of tasks by number, in a persistent map of short pages. The map's nodes are half empty when keys
-//! only grow; with pages that costs an eighth.
+//! Tasks by `seq`, in a persistent map of small pages. With ascending keys the map's nodes stay half empty; pages cut
+//! that overhead to an eighth.
 
 use std::array;
 use std::sync::Arc;
@@ -14,14 +14,9 @@ type Page = [Option<Arc<TaskRow>>; PAGE_ROWS];
 
 #[derive(Debug, Clone, Default)]
 pub struct TaskTable {
-    /// The pages by seq / 8; none is empty.
+    /// Keyed by `seq / PAGE_ROWS`. No page is empty.
     pages: OrdMap<u64, Arc<Page>>,
     len: usize,
-}
-
-fn page_and_slot(seq: Seq) -> (u64, usize) {
-    let page_rows = PAGE_ROWS as u64;
-    (seq.0 / page_rows, (seq.0 % page_rows) as usize)
 }
 
 impl TaskTable {
@@ -53,7 +48,7 @@ impl TaskTable {
         Arc::make_mut(self.pages.get_mut(&page)?)[at].as_mut()
     }
 
-    /// Adds a task whose number no other one has.
+    /// The task's `seq` must be unused.
     pub(crate) fn insert(&mut self, row: TaskRow) {
         let (page, at) = page_and_slot(row.seq);
         let mut row = Some(Arc::new(row));
@@ -77,4 +72,9 @@ impl TaskTable {
         }
         Some(row)
     }
+}
+
+fn page_and_slot(seq: Seq) -> (u64, usize) {
+    let page_rows = PAGE_ROWS as u64;
+    (seq.0 / page_rows, (seq.0 % page_rows) as usize)
 }

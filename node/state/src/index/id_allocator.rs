@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-/// Gives out the numbers of queues or of namespaces. Rows name them, so they stay small: a free one is given next.
+/// Rows refer to these ids, so the lowest free one is reused to keep them small.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct IdAllocator {
-    /// All numbers from here on are free, and the one before is taken.
+    /// One past the highest id in use.
     end: u32,
-    /// Free numbers below the end.
+    /// Free ids below `end`.
     free: BTreeSet<u32>,
 }
 

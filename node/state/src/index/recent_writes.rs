@@ -7,18 +7,23 @@ use imbl::Vector;
 use crate::model::{Changed, Rejection, WriteOutcome, WriteRow};
 use limits::WRITE_ROW_BYTES;
 
-/// Finds rows by their id.
+/// The fixed size of a rejection, and of the result of an add. They decide whether a transaction is rejected, so they
+/// must be the same for every release and compiler.
+const REJECTION_BYTES: usize = 40;
+
+const ADDED_BYTES: usize = 8;
+
 #[derive(Default)]
 pub struct RecentWrites {
-    /// The first half of each id, and how many writes were remembered before it.
-    places: BTreeSet<(u64, u64)>,
-    /// Writes that were remembered and are compacted again.
-    gone: u64,
+    /// The first half of each id, and the row's position among all transactions ever stored.
+    positions: BTreeSet<(u64, u64)>,
+    /// The number of rows that have been removed from the front.
+    expired: u64,
     bytes: u64,
 }
 
 impl RecentWrites {
-    /// Memory that all rows take.
+    /// The memory that the rows use.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -29,20 +34,21 @@ impl RecentWrites {
         id: &[u8; 16],
     ) -> Option<&'a WriteRow> {
         let id_prefix = id_prefix(id);
-        let places = self.places.range((id_prefix, 0)..=(id_prefix, u64::MAX));
-        let mut rows = places.filter_map(|(_, place)| rows.get((place - self.gone) as usize));
+        let positions = self.positions.range((id_prefix, 0)..=(id_prefix, u64::MAX));
+        let mut rows =
+            positions.filter_map(|(_, position)| rows.get((position - self.expired) as usize));
         rows.find(|row| row.id == *id)
     }
 
     pub(crate) fn add(&mut self, row: &WriteRow, before: usize) {
-        self.places
-            .insert((id_prefix(&row.id), self.gone + before as u64));
+        self.positions
+            .insert((id_prefix(&row.id), self.expired + before as u64));
         self.bytes += bytes(row);
     }
 
     pub(crate) fn remove_first(&mut self, row: &WriteRow) {
-        self.places.remove(&(id_prefix(&row.id), self.gone));
-        self.gone += 1;
+        self.positions.remove(&(id_prefix(&row.id), self.expired));
+        self.expired += 1;
         self.bytes -= bytes(row);
     }
 }
@@ -51,24 +57,18 @@ fn id_prefix(id: &[u8; 16]) -> u64 {
     (u128::from_be_bytes(*id) >> 64) as u64
 }
 
-/// The bytes of a refusal beside its text, and of a sum that was added. Whether a write is refused depends on them, so every
-/// release and every compiler has to count the same.
-const REFUSED_BYTES: usize = 40;
-
-const ADDED_BYTES: usize = 8;
-
 fn bytes(row: &WriteRow) -> u64 {
-    let more = match &row.answer {
+    let extra = match &row.outcome {
         WriteOutcome::Done(added) => ADDED_BYTES * added.len(),
         WriteOutcome::NotDone => 0,
-        WriteOutcome::Refused(refused) => REFUSED_BYTES + text_bytes(&refused.why),
+        WriteOutcome::Rejected(rejected) => REJECTION_BYTES + text_bytes(&rejected.rejection),
     };
-    WRITE_ROW_BYTES + more as u64
+    WRITE_ROW_BYTES + extra as u64
 }
 
-fn text_bytes(why: &Rejection) -> usize {
-    match why {
-        Rejection::Contradiction { why } => why.len(),
+fn text_bytes(rejection: &Rejection) -> usize {
+    match rejection {
+        Rejection::Contradiction { message } => message.len(),
         Rejection::Full { bound } => bound.len(),
         Rejection::RecordLeaseLost { key }
         | Rejection::NotANumber { key }

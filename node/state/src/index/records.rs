@@ -1,4 +1,4 @@
-//! Orders over the rows of records. All of it follows from the tables and is rebuilt when a snapshot is loaded.
+//! Indexes records by revision, TTL and lease deadline.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,20 +13,20 @@ pub(crate) struct RecordIndex {
     /// Records and tombstones.
     pub changes: SortedRecords<ByRevision>,
     pub tombstones: SortedRecords<ByAge>,
-    /// Free records with an end.
-    pub ends: SortedRecords<ByExpiry>,
+    /// Unleased records with a TTL.
+    pub expirations: SortedRecords<ByExpiry>,
     pub leases: SortedRecords<ByDeadline>,
-    /// Bytes of the keys and values of all records.
+    /// The total size of all keys and values.
     pub bytes: u64,
-    /// Memory that tombstones take.
+    /// The memory that tombstones use.
     pub tombstone_bytes: u64,
-    pub remembered: RecentWrites,
-    /// Namespaces and keys that changed since they were last asked for.
-    pub touched: BTreeSet<(NamespaceId, Key)>,
+    pub recent_writes: RecentWrites,
+    /// Keys that have changed since the last `take_changed_records`.
+    pub changed: BTreeSet<(NamespaceId, Key)>,
 }
 
 impl RecordIndex {
-    /// Takes a row into all orders, or out of them.
+    /// Adds a row to all indexes, or removes it.
     pub fn track(&mut self, direction: Direction, row: &Arc<RecordRow>) {
         self.changes.track(direction, row);
         if row.removed {
@@ -38,7 +38,7 @@ impl RecordIndex {
         if row.lease.is_some() {
             self.leases.track(direction, row);
         } else if row.end_ms != DelayTime::NONE {
-            self.ends.track(direction, row);
+            self.expirations.track(direction, row);
         }
     }
 

@@ -4,17 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::model::{DelayTime, Name, NamespaceId, Pattern};
 
-/// The index of the schedules. It is rebuilt from the rows, and neither hashed nor persisted.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct ScheduleIndex {
     /// Schedules that have a next tick, by (due_ms, namespace, name).
     pub due: BTreeSet<(DelayTime, NamespaceId, Name)>,
-    /// The names of schedules by their namespace and queue.
+    /// Schedule names by namespace and queue.
     pub by_queue: BTreeMap<(NamespaceId, Name), BTreeSet<Name>>,
 }
 
 impl ScheduleIndex {
-    /// The first schedules of these queues in the order of their own names.
+    /// The first schedule names at or after `from` that target these queues.
     pub(crate) fn names(
         &self,
         namespace: NamespaceId,

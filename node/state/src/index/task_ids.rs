@@ -1,5 +1,5 @@
-//! Finds tasks by id without a second copy of the id: a slot holds a part of its hash and the task's number,
-//! and the row tells whether it is the one.
+//! Finds tasks by id without storing the id twice. A slot holds part of the id's hash and the task's `seq`, and the row
+//! confirms the match.
 
 use std::hash::{BuildHasher, RandomState};
 
@@ -7,11 +7,11 @@ use hashbrown::HashTable;
 
 use crate::model::{NamespaceId, Seq, TaskId};
 
-/// Growing one hash map of millions moves them all at once; of many small ones, one at a time.
+/// Resizing one table with millions of entries would stall apply. Shards resize one at a time.
 const SHARDS: usize = 256;
 
-/// The hash's 16 low bits above 48 bits of `seq`, more than tasks that can ever be created. Enough of the
-/// hash to move a slot to a larger table without a look at its row.
+/// The low 16 bits of the hash, then 48 bits of `seq`. That is enough of the hash to move a slot to a larger table
+/// without reading its row.
 #[derive(Clone, Copy)]
 pub struct Slot(u64);
 
@@ -25,7 +25,7 @@ impl Slot {
         Seq(self.0 & ((1 << 48) - 1))
     }
 
-    /// The table looks at the low and the high bits.
+    /// The table uses both the low and the high bits of a hash.
     fn spread(self) -> u64 {
         (self.0 >> 48) * 0x0001_0001_0001_0001
     }
@@ -35,7 +35,7 @@ impl Slot {
     }
 }
 
-/// Never iterated, so nothing depends on the order of hashes, which differs from member to member.
+/// Never iterated, because hash order differs between members.
 pub(crate) struct TaskIdIndex<S = RandomState> {
     pub shards: Vec<HashTable<Slot>>,
     hasher: S,
@@ -51,25 +51,25 @@ impl<S: BuildHasher + Default> Default for TaskIdIndex<S> {
 }
 
 impl<S: BuildHasher> TaskIdIndex<S> {
-    /// Returns the task with this id. `is_it` tells it from others whose ids have the same hash.
+    /// `matches` resolves hash collisions.
     pub fn find<T>(
         &self,
         namespace: NamespaceId,
         id: &TaskId,
-        is_it: impl Fn(Seq) -> Option<T>,
+        matches: impl Fn(Seq) -> Option<T>,
     ) -> Option<T> {
         let (shard, wanted) = self.slot(namespace, id, Seq::MIN);
         let mut found = None;
         self.shards[shard].find(wanted.spread(), |slot| {
             if slot.has_hash_of(wanted) {
-                found = is_it(slot.seq());
+                found = matches(slot.seq());
             }
             found.is_some()
         });
         found
     }
 
-    /// The id is not there yet.
+    /// The id must not be in the index yet.
     pub fn insert(&mut self, namespace: NamespaceId, id: &TaskId, seq: Seq) {
         let (shard, slot) = self.slot(namespace, id, seq);
         self.shards[shard].insert_unique(slot.spread(), slot, |slot| slot.spread());

@@ -12,52 +12,45 @@ use crate::model::{
 };
 use crate::queue::QueueIndex;
 
-/// The number of the first task in an order by time, if its time has come.
-pub(crate) fn first_until<T: Ord>(order: &BTreeSet<(T, Seq)>, now: T) -> Option<Seq> {
-    let (at, seq) = order.first()?;
-    (*at <= now).then_some(*seq)
-}
-
 #[derive(Default)]
 pub(crate) struct TaskIndex {
     namespaces: BTreeMap<Name, NamespaceId>,
-    /// The number of each queue, by the namespace's id and the queue's name.
     queue_ids: BTreeMap<(NamespaceId, Name), QueueId>,
-    /// The queues by their numbers. A number that no queue has state_now for an empty one.
+    /// Indexed by `QueueId`. Unused ids hold an empty placeholder.
     pub queues: Vec<QueueIndex>,
-    pub namespace_numbers: IdAllocator,
-    pub queue_numbers: IdAllocator,
-    /// Namespaces without a queue, a record or a schedule, from feature level 5 on.
+    pub namespace_allocator: IdAllocator,
+    pub queue_allocator: IdAllocator,
+    /// Namespaces with no queues, records or schedules. From feature level 5 on.
     pub empty: BTreeSet<NamespaceId>,
     pub ids: TaskIdIndex,
-    /// Scheduled and retryable tasks, by the moment at which they are due.
+    /// Scheduled and retryable tasks by due time.
     pub due: BTreeSet<(WallTime, Seq)>,
     pub delays: BTreeSet<(DelayTime, Seq)>,
     /// Unfinished tasks that were never claimed, by their `start_by_ms`.
     pub expirations: BTreeSet<(WallTime, Seq)>,
-    /// Running tasks by their deadline.
+    /// Running tasks by lease deadline.
     pub leases: BTreeSet<(LeaseTime, Seq)>,
-    /// The oldest finished task of each queue that has one, by its end, and by the time until which its queue keeps it.
+    /// The oldest finished task of each queue, by finish time and by the end of its retention.
     pub finished: BTreeSet<(WallTime, Seq)>,
-    pub kept_until: BTreeSet<(WallTime, Seq)>,
-    /// Completed tasks by the number of the parent that they have, if it was there.
+    pub retained_until: BTreeSet<(WallTime, Seq)>,
+    /// Completed children as (parent, child).
     pub results: BTreeSet<(Seq, Seq)>,
-    /// Discarded and cancelled tasks that can be run again, by their end, and the bytes of their payloads.
+    /// Discarded and cancelled tasks that can be retried, by finish time, and their total payload size.
     pub ended_with_payload: BTreeSet<(WallTime, Seq)>,
     pub ended_payload_bytes: u64,
-    /// Running tasks by (namespace, claim id, place in the answer, seq).
+    /// Running tasks by (namespace, claim id, position in the response, seq).
     pub claims: BTreeSet<(NamespaceId, Arc<str>, u32, Seq)>,
-    /// Unfinished tasks that have a key, by (queue, key, seq).
+    /// Unfinished tasks with a unique key, by (queue, key, seq).
     pub keys: BTreeSet<(QueueId, Arc<str>, Seq)>,
-    /// Queues that got a task which may start since they were last asked for.
+    /// Queues in which a task may have become claimable since the last `take_ready_queues`.
     pub ready_queues: BTreeSet<QueueId>,
-    /// Queues whose rate lets nothing start, by the moment at which that ends.
-    pub starts_again: BTreeSet<(DelayTime, QueueId)>,
-    /// The rules of all queues that have none of their own.
+    /// Rate-limited queues, by the time at which they may start a task again.
+    pub rate_limited: BTreeSet<(DelayTime, QueueId)>,
+    /// Shared by all queues without settings.
     pub default_settings: Arc<QueueSettings>,
-    /// Held payloads, and kept results with the last errors.
+    /// The total size of stored payloads, and of results and last errors.
     pub payload_bytes: u64,
-    pub kept_bytes: u64,
+    pub result_bytes: u64,
 }
 
 impl TaskIndex {
@@ -65,14 +58,20 @@ impl TaskIndex {
         self.namespaces.get(name).copied()
     }
 
+    /// The namespaces at or after `start`, in name order.
+    pub fn namespaces_from(&self, start: &str) -> impl Iterator<Item = (&Name, NamespaceId)> {
+        let from = self.namespaces.range(Name::unchecked(start)..);
+        from.map(|(name, id)| (name, *id))
+    }
+
     pub fn add_namespace(&mut self, id: NamespaceId, name: Name) {
-        self.namespace_numbers.take(id.0);
+        self.namespace_allocator.take(id.0);
         self.namespaces.insert(name, id);
     }
 
     pub fn remove_namespace(&mut self, id: NamespaceId, name: &Name) {
         self.empty.remove(&id);
-        self.namespace_numbers.release(id.0);
+        self.namespace_allocator.release(id.0);
         self.namespaces.remove(name);
     }
 
@@ -80,23 +79,53 @@ impl TaskIndex {
         self.queue_ids.get(&(namespace, name.clone())).copied()
     }
 
+    /// A namespace's queues at or after `start`, in name order.
+    pub fn queues_from(
+        &self,
+        namespace: NamespaceId,
+        start: &str,
+    ) -> impl Iterator<Item = (&Name, QueueId)> {
+        let from = self.queue_ids.range((namespace, Name::unchecked(start))..);
+        let of_namespace = from.take_while(move |((of, _), _)| *of == namespace);
+        of_namespace.map(|((_, name), id)| (name, *id))
+    }
+
     pub fn add_queue(&mut self, id: QueueId, namespace: NamespaceId, name: Name) {
-        self.queue_numbers.take(id.0);
+        self.queue_allocator.take(id.0);
         self.queue_ids.insert((namespace, name), id);
-        let rules = &self.default_settings;
-        let end = self.queue_numbers.end() as usize;
+        let settings = &self.default_settings;
+        let end = self.queue_allocator.end() as usize;
         self.queues
-            .resize_with(end, || QueueIndex::none(rules.clone()));
+            .resize_with(end, || QueueIndex::none(settings.clone()));
         self.queues[id].namespace = namespace;
     }
 
-    /// The queue has neither tasks nor rules.
+    /// The queue must have no tasks and no settings.
     pub fn remove_queue(&mut self, id: QueueId, namespace: NamespaceId, name: &Name) {
         self.ready_queues.remove(&id);
-        self.queue_numbers.release(id.0);
+        self.queue_allocator.release(id.0);
         self.queue_ids.remove(&(namespace, name.clone()));
         self.queues[id] = QueueIndex::none(self.default_settings.clone());
-        self.queues.truncate(self.queue_numbers.end() as usize);
+        self.queues.truncate(self.queue_allocator.end() as usize);
+    }
+
+    pub fn set_settings(&mut self, id: QueueId, settings: Arc<QueueSettings>) {
+        let queue = &mut self.queues[id];
+        let before = std::mem::replace(&mut queue.settings, settings);
+        let (before, now) = (before.group_settings(), queue.settings.group_settings());
+        if before != now {
+            queue.groups.set_settings(before, now);
+        }
+        self.index_retention(id);
+        self.ready_queues.insert(id);
+    }
+
+    pub fn set_rate_limited_until(&mut self, id: QueueId, at_ms: Option<DelayTime>) {
+        let queue = &mut self.queues[id];
+        if let Some(before_ms) = std::mem::replace(&mut queue.rate_limited_until_ms, at_ms) {
+            self.rate_limited.remove(&(before_ms, id));
+        }
+        self.rate_limited.extend(at_ms.map(|at_ms| (at_ms, id)));
     }
 
     pub fn task<'a>(
@@ -112,43 +141,18 @@ impl TaskIndex {
         })
     }
 
-    /// Returns the namespaces from a place in the order of names on, with their ids.
-    pub fn namespaces_from(&self, place: &str) -> impl Iterator<Item = (&Name, NamespaceId)> {
-        let from = self.namespaces.range(Name::unchecked(place)..);
-        from.map(|(name, id)| (name, *id))
+    /// The running tasks of a claim, in the order of its first response.
+    pub fn claimed(&self, namespace: NamespaceId, claim_id: &str) -> Vec<Seq> {
+        let claim_id: Arc<str> = claim_id.into();
+        let first = (namespace, claim_id.clone(), 0, Seq::MIN);
+        let last = (namespace, claim_id, u32::MAX, Seq::MAX);
+        self.claims
+            .range(first..=last)
+            .map(|(_, _, _, seq)| *seq)
+            .collect()
     }
 
-    /// Returns the queues of a namespace from a place in the order of names on, with their ids.
-    pub fn queues_from(
-        &self,
-        namespace: NamespaceId,
-        place: &str,
-    ) -> impl Iterator<Item = (&Name, QueueId)> {
-        let from = self.queue_ids.range((namespace, Name::unchecked(place))..);
-        let of_namespace = from.take_while(move |((of, _), _)| *of == namespace);
-        of_namespace.map(|((_, name), id)| (name, *id))
-    }
-
-    pub fn set_settings(&mut self, id: QueueId, rules: Arc<QueueSettings>) {
-        let queue = &mut self.queues[id];
-        let before = std::mem::replace(&mut queue.rules, rules);
-        let (before, now) = (before.group_settings(), queue.rules.group_settings());
-        if before != now {
-            queue.groups.set_rule(before, now);
-        }
-        self.index_retention(id);
-        self.ready_queues.insert(id);
-    }
-
-    pub fn set_starts_again(&mut self, id: QueueId, at_ms: Option<DelayTime>) {
-        let queue = &mut self.queues[id];
-        if let Some(before_ms) = std::mem::replace(&mut queue.starts_again_ms, at_ms) {
-            self.starts_again.remove(&(before_ms, id));
-        }
-        self.starts_again.extend(at_ms.map(|at_ms| (at_ms, id)));
-    }
-
-    /// A row that is new, and has no group yet.
+    /// Indexes a new task, which has no group yet.
     pub fn add(&mut self, row: &TaskRow) {
         let queue = &mut self.queues[row.queue];
         queue.tasks.track(Direction::Add, row.seq);
@@ -156,7 +160,7 @@ impl TaskIndex {
         self.track(Direction::Add, row, None);
     }
 
-    /// A row that goes for good.
+    /// Removes a deleted task.
     pub fn remove(&mut self, row: &TaskRow, group: Option<&Arc<str>>) {
         self.track(Direction::Remove, row, group);
         let queue = &mut self.queues[row.queue];
@@ -164,7 +168,7 @@ impl TaskIndex {
         self.ids.remove(queue.namespace, &row.id, row.seq);
     }
 
-    /// Takes a row into all orders, or out of them. Each change of a row is a direction out, the change, and a direction in.
+    /// Adds a row to all indexes, or removes it. To change a row, remove it, change it and add it again.
     pub fn track(&mut self, direction: Direction, row: &TaskRow, group: Option<&Arc<str>>) {
         let seq = row.seq;
         let queue = &mut self.queues[row.queue];
@@ -173,13 +177,13 @@ impl TaskIndex {
             let startable = queue.groups.startable();
             queue
                 .groups
-                .track(direction, group, row, queue.rules.group_settings());
+                .track(direction, group, row, queue.settings.group_settings());
             // A task that leaves a FIFO group unblocks the one behind it.
             if queue.groups.startable() > startable {
                 self.ready_queues.insert(row.queue);
             }
         }
-        direction.count(&mut self.kept_bytes, row.kept_bytes());
+        direction.count(&mut self.result_bytes, row.result_bytes());
         let payload_bytes = u64::from(row.payload_bytes);
         if row.finished_ms().is_none() {
             direction.count(&mut queue.unfinished_bytes, payload_bytes);
@@ -187,7 +191,7 @@ impl TaskIndex {
         match &row.history().phase {
             Phase::Available
             | Phase::AvailableAgain { .. }
-            | Phase::AvailableInLine { .. }
+            | Phase::Requeued { .. }
             | Phase::AvailableOverdue => {
                 if group.is_none() {
                     queue.available.track(direction, row);
@@ -197,19 +201,17 @@ impl TaskIndex {
                 }
             }
             Phase::Running(running) | Phase::RunningFor(running, _) => {
-                if direction == Direction::Remove && queue.rules.limits_concurrency() {
+                if direction == Direction::Remove && queue.settings.limits_concurrency() {
                     self.ready_queues.insert(row.queue);
                 }
                 direction.entry(&mut self.leases, (running.deadline_ms, seq));
                 let claim_id = running.holder.claim_id.clone();
-                let claim = (queue.namespace, claim_id, running.place, seq);
+                let claim = (queue.namespace, claim_id, running.position, seq);
                 direction.entry(&mut self.claims, claim);
             }
             Phase::Scheduled => direction.entry(&mut self.due, (row.not_before_ms, seq)),
             Phase::Retryable { due_ms } => direction.entry(&mut self.due, (*due_ms, seq)),
-            Phase::RetryableLater { until_ms } => {
-                direction.entry(&mut self.delays, (*until_ms, seq))
-            }
+            Phase::Backoff { until_ms } => direction.entry(&mut self.delays, (*until_ms, seq)),
             Phase::Pending => {}
             Phase::DiscardedWithPayload { finished_ms }
             | Phase::Cancelled {
@@ -222,7 +224,7 @@ impl TaskIndex {
             Phase::Completed(_)
             | Phase::Discarded { .. }
             | Phase::Cancelled { .. }
-            | Phase::CancelledForAnother { .. } => {
+            | Phase::Replaced { .. } => {
                 self.track_retention(direction, row);
                 return;
             }
@@ -231,18 +233,7 @@ impl TaskIndex {
         direction.count(&mut self.payload_bytes, payload_bytes);
     }
 
-    /// Running tasks of a claim, in the order of its first answer.
-    pub fn claimed(&self, namespace: NamespaceId, claim_id: &str) -> Vec<Seq> {
-        let claim_id: Arc<str> = claim_id.into();
-        let first = (namespace, claim_id.clone(), 0, Seq::MIN);
-        let last = (namespace, claim_id, u32::MAX, Seq::MAX);
-        self.claims
-            .range(first..=last)
-            .map(|(_, _, _, seq)| *seq)
-            .collect()
-    }
-
-    /// Lets a finished task be compacted when it is old, or keeps it from that.
+    /// Makes a finished task subject to retention, or exempts it.
     pub fn track_retention(&mut self, direction: Direction, row: &TaskRow) {
         let queue = &mut self.queues[row.queue];
         let before = queue.finished.first().copied();
@@ -257,22 +248,28 @@ impl TaskIndex {
         self.index_retention(row.queue);
     }
 
-    /// Keeps until when a queue has its oldest finished task.
+    /// Updates when the retention of the queue's oldest finished task ends.
     fn index_retention(&mut self, id: QueueId) {
         let queue = &mut self.queues[id];
-        let rules = &queue.rules;
-        let keep_ms = match queue.finished.len() as u64 > rules.keep_tasks {
-            true => rules.keep_ms_least.min(rules.keep_ms),
-            false => rules.keep_ms,
+        let settings = &queue.settings;
+        let keep_ms = match queue.finished.len() as u64 > settings.keep_tasks {
+            true => settings.keep_ms_min.min(settings.keep_ms),
+            false => settings.keep_ms,
         };
         let oldest = queue.finished.first();
         let until = oldest.map(|(ended, seq)| (ended.after(keep_ms), *seq));
-        if until != queue.kept_until {
+        if until != queue.retained_until {
             queue
-                .kept_until
-                .map(|before| self.kept_until.remove(&before));
-            self.kept_until.extend(until);
-            queue.kept_until = until;
+                .retained_until
+                .map(|before| self.retained_until.remove(&before));
+            self.retained_until.extend(until);
+            queue.retained_until = until;
         }
     }
+}
+
+/// The first task of a time-ordered set, if it is due.
+pub(crate) fn first_until<T: Ord>(order: &BTreeSet<(T, Seq)>, now: T) -> Option<Seq> {
+    let (at, seq) = order.first()?;
+    (*at <= now).then_some(*seq)
 }

@@ -1,5 +1,5 @@
-//! Creates as the commands and effects of the first levels have them. Each level can say a little more of a task. Only
-//! the bytes differ: in memory, all but the first command are like that of level 5.
+//! The create commands and effects of feature levels 1 to 4. Each level added task options. Only the encoding differs:
+//! in memory, all but the level 1 command use the current types.
 
 use std::marker::PhantomData;
 
@@ -10,23 +10,23 @@ use crate::model::{
     CreateEffect, CreateTasks, Creation, Links, Name, NewTask, ScheduleTick, TaskOptions, UniqueKey,
 };
 
-/// The first command, which says nothing of a task beside itself.
+/// The level 1 command, whose tasks have no options.
 pub type LegacyCreate = CreateTasks<NewTask>;
 
-/// The extras of a new task that a feature level has.
+/// The subset of task options that a feature level can encode.
 pub trait LegacyOptions: DeserializeOwned + Into<TaskOptions> {
-    fn of(extras: &TaskOptions) -> impl Serialize;
+    fn of(options: &TaskOptions) -> impl Serialize;
 }
 
 impl LegacyOptions for Option<UniqueKey> {
-    fn of(extras: &TaskOptions) -> impl Serialize {
-        &extras.unique
+    fn of(options: &TaskOptions) -> impl Serialize {
+        &options.unique
     }
 }
 
 impl LegacyOptions for (Option<UniqueKey>, Links) {
-    fn of(extras: &TaskOptions) -> impl Serialize {
-        (&extras.unique, &extras.links)
+    fn of(options: &TaskOptions) -> impl Serialize {
+        (&options.unique, &options.links)
     }
 }
 
@@ -47,10 +47,10 @@ impl From<(Option<UniqueKey>, Links)> for TaskOptions {
 }
 
 impl From<(NewTask, TaskOptions)> for Creation {
-    fn from((task, extras): (NewTask, TaskOptions)) -> Creation {
+    fn from((task, options): (NewTask, TaskOptions)) -> Creation {
         Creation {
             task,
-            extras,
+            options,
             message: None,
         }
     }
@@ -62,62 +62,66 @@ impl From<LegacyCreate> for CreateTasks {
     }
 }
 
-/// Reads and writes a command whose tasks have the extras `T`.
+/// Encodes and decodes a command whose tasks have the options `T`.
 pub struct LegacyCreateCommand<T>(PhantomData<T>);
 
 impl<T: LegacyOptions> LegacyCreateCommand<T> {
     pub fn serialize<S: Serializer>(create: &CreateTasks, to: S) -> Result<S::Ok, S::Error> {
         let tasks = create.tasks.iter();
-        let tasks: Vec<_> = tasks.map(|new| (&new.task, T::of(&new.extras))).collect();
+        let tasks: Vec<_> = tasks.map(|new| (&new.task, T::of(&new.options))).collect();
         (&create.namespace, &create.queue, tasks).serialize(to)
     }
 
     pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<CreateTasks, D::Error> {
         let create = CreateTasks::<(NewTask, T)>::deserialize(from)?;
-        Ok(create.with(|(task, said)| (task, said.into()).into()))
+        Ok(create.with(|(task, options)| (task, options.into()).into()))
     }
 }
 
-/// Reads and writes an effect whose task has the extras `T`.
+/// Encodes and decodes an effect whose task has the options `T`.
 pub struct LegacyCreateEffect<T>(PhantomData<T>);
 
 impl<T: LegacyOptions> LegacyCreateEffect<T> {
     pub fn serialize<S: Serializer>(create: &CreateEffect, to: S) -> Result<S::Ok, S::Error> {
-        (&create.queue, &create.new.task, T::of(&create.new.extras)).serialize(to)
+        (&create.queue, &create.new.task, T::of(&create.new.options)).serialize(to)
     }
 
     pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<CreateEffect, D::Error> {
-        let (queue, task, said) = <(Name, NewTask, T)>::deserialize(from)?;
+        let (queue, task, options) = <(Name, NewTask, T)>::deserialize(from)?;
         Ok(CreateEffect {
             queue,
-            new: (task, said.into()).into(),
+            new: (task, options.into()).into(),
         })
     }
 }
 
-/// Reads and writes the ticks of schedules up to feature level 4.
+/// Encodes and decodes schedule ticks up to feature level 4.
 pub mod ticks {
     use super::*;
 
     #[derive(Serialize, Deserialize)]
-    struct Tied(#[serde(with = "LegacyCreateCommand::<(Option<UniqueKey>, Links)>")] CreateTasks);
+    struct LinkedCreate(
+        #[serde(with = "LegacyCreateCommand::<(Option<UniqueKey>, Links)>")] CreateTasks,
+    );
 
     pub fn serialize<S: Serializer>(ticks: &[ScheduleTick], to: S) -> Result<S::Ok, S::Error> {
         let ticks = ticks.iter().map(|tick| {
-            let create = Tied(tick.create.clone());
+            let create = LinkedCreate(tick.create.clone());
             (&tick.name, tick.revision, tick.next_ms, create)
         });
         ticks.collect::<Vec<_>>().serialize(to)
     }
 
     pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<ScheduleTick>, D::Error> {
-        let ticks = Vec::<(Name, u64, u64, Tied)>::deserialize(from)?.into_iter();
-        let ticks = ticks.map(|(name, revision, next_ms, Tied(create))| ScheduleTick {
-            name,
-            revision,
-            next_ms,
-            create,
-        });
+        let ticks = Vec::<(Name, u64, u64, LinkedCreate)>::deserialize(from)?.into_iter();
+        let ticks = ticks.map(
+            |(name, revision, next_ms, LinkedCreate(create))| ScheduleTick {
+                name,
+                revision,
+                next_ms,
+                create,
+            },
+        );
         Ok(ticks.collect())
     }
 }

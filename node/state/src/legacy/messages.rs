@@ -14,6 +14,6 @@ pub(crate) fn legacy_limit_rejection(limit: LimitKind, max: u64) -> Rejection {
 }
 
 pub(crate) fn legacy_conflict_rejection(what: Changed) -> Rejection {
-    let why = format!("an effect before it names {what}, too");
-    Rejection::Contradiction { why }
+    let message = format!("an effect before it names {what}, too");
+    Rejection::Contradiction { message }
 }

@@ -1,4 +1,4 @@
-//! What only feature levels 1 to 4 read, write and hash. It is frozen: stored data must open in every later release.
+//! The formats and texts of feature levels 1 to 4. They are frozen, because every later release must read stored data.
 
 mod creates;
 mod messages;

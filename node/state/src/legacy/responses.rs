@@ -1,5 +1,5 @@
-//! A task and the counters of a queue as members send them to each other up to feature level 4: the fields of level 1,
-//! by their positions. `service/old.rs` makes whole answers of them.
+//! Tasks and queue counters as members exchange them up to feature level 4: the fields of level 1, by position. The
+//! service's `legacy` module assembles responses from them.
 
 use std::mem::take;
 
@@ -36,10 +36,10 @@ pub struct LegacyTask {
 }
 
 impl LegacyTask {
-    /// Takes the fields of level 1 out of a task. Its payload and all later fields stay.
+    /// Moves the level 1 fields out of a task, leaving its payload and all later fields.
     pub fn take(TaskView { seq, task, .. }: &mut TaskView) -> LegacyTask {
         let state = take(&mut task.state);
-        let is_it = |one: &TaskState| v1::TaskState::from(*one) as i32 == state;
+        let matches = |one: &TaskState| v1::TaskState::from(*one) as i32 == state;
         LegacyTask {
             seq: *seq,
             namespace: Name::unchecked(&take(&mut task.namespace)),
@@ -53,7 +53,7 @@ impl LegacyTask {
             attempts_max: take(&mut task.attempts_max),
             state: TaskState::ALL
                 .into_iter()
-                .find(is_it)
+                .find(matches)
                 .expect("a valid task state"),
             attempts: take(&mut task.attempts),
             abandonments: take(&mut task.abandonments),
@@ -101,22 +101,25 @@ impl LegacyTask {
 pub struct LegacyCounters(pub [u64; 13]);
 
 impl LegacyCounters {
-    /// Takes the counters of level 1 out of those of a queue, and the cancelled tasks of level 2. Later counters stay.
+    /// Moves the level 1 counters and level 2's cancelled count out of `stats`, leaving all later counters.
     pub fn take(stats: &mut QueueStatsResponse) -> (LegacyCounters, u64) {
         let cancelled = take(&mut stats.cancelled);
-        (LegacyCounters(in_order(stats).map(take)), cancelled)
+        (
+            LegacyCounters(positional_fields(stats).map(take)),
+            cancelled,
+        )
     }
 
     /// Reverses `take`.
     pub fn join(self, cancelled: u64, rest: Option<QueueStatsResponse>) -> QueueStatsResponse {
         let mut stats = rest.unwrap_or_default();
-        let places = in_order(&mut stats).into_iter().zip(self.0);
-        places.for_each(|(place, count)| *place = count);
+        let fields = positional_fields(&mut stats).into_iter().zip(self.0);
+        fields.for_each(|(field, count)| *field = count);
         QueueStatsResponse { cancelled, ..stats }
     }
 }
 
-fn in_order(stats: &mut QueueStatsResponse) -> [&mut u64; 13] {
+fn positional_fields(stats: &mut QueueStatsResponse) -> [&mut u64; 13] {
     [
         &mut stats.scheduled,
         &mut stats.available,

@@ -10,20 +10,20 @@ use serde::{Deserialize, Serialize};
 
 macro_rules! clocks {
     ($($moment:ident),*) => {$(
-        /// A moment of one clock, in milliseconds, and persisted as the bare number. The compiler refuses to compare it
-        /// with that of another clock.
+        /// A time on one clock, in milliseconds, persisted as a plain number. Each clock has its own type, so that they
+        /// cannot be mixed up.
         #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
         pub struct $moment(pub u64);
 
         impl $moment {
-            /// The value of a row that has no such moment.
+            /// Marks an unset time in a row.
             pub const NONE: $moment = $moment(0);
 
             pub fn after(self, ms: u64) -> $moment {
                 $moment(self.0.saturating_add(ms))
             }
 
-            /// Milliseconds since another moment; 0 if that is later.
+            /// Milliseconds since `earlier`, or 0 if that is later.
             pub fn since(self, earlier: $moment) -> u64 {
                 self.0.saturating_sub(earlier.0)
             }
@@ -33,7 +33,7 @@ macro_rules! clocks {
 
 clocks!(LeaseTime, WallTime, DelayTime);
 
-/// The moment of an entry.
+/// The clocks and feature level of the entry being applied.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Now {
     pub lease_time_ms: LeaseTime,

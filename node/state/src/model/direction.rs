@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-/// Whether a row comes into the orders or leaves them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Direction {
     Add,

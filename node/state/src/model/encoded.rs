@@ -1,5 +1,4 @@
-//! A message of the protocol inside a row or a command. Fields that the protocol has ready_queues since the message was
-//! written are read as absent.
+//! A protobuf message embedded in a row or command. Fields that were added to the protocol later decode as absent.
 
 use bytes::Bytes;
 use prost::Message;

@@ -1,6 +1,6 @@
-//! Names and ids, validated once, where they enter. They are compared byte by byte: letters of another case,
-//! or an accent that is a character of its own, make another name. Ids are not normalised, because callers
-//! compare what they get with what they sent, and because the tables of Unicode change between versions.
+//! Names, ids and keys, validated once at the API boundary. They are compared byte by byte, so case and Unicode
+//! normalization matter. They are not normalized, because callers expect to get back what they sent, and because
+//! Unicode tables change between versions.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use uuid::fmt::Hyphenated;
 
 use limits::{KEY_BYTES_MAX, NAME_CHARS_MAX, TASK_ID_BYTES_MAX};
 
-/// Why a text is not a name or id: the field's rule in words a person understands.
+/// The constraint that a value violates, worded to follow the field's name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Malformed(pub String);
@@ -35,8 +35,8 @@ macro_rules! texts {
 
 texts! { Name Key }
 
-/// A namespace or queue: `[A-Za-z0-9_][A-Za-z0-9._-]{0,62}`. No name is `.` or `..`, which clients take out of
-/// paths, and none begins like an option of a command.
+/// The name of a namespace, queue or schedule: `[A-Za-z0-9_][A-Za-z0-9._-]{0,62}`. This excludes `.` and `..`, which
+/// clients remove from URL paths, and names that look like command-line options.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize, Deserialize)]
 pub struct Name(Arc<str>);
 
@@ -52,27 +52,26 @@ impl Name {
         )))
     }
 
-    /// Returns whether the first feature level has the name: `[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?`.
+    /// Whether the name matches `[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?`.
     pub fn is_valid_at_level_1(&self) -> bool {
         let allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
         self.0.bytes().all(allowed) && !self.0.ends_with('-')
     }
 
-    /// Returns a place in the order of names. No name may have this text.
+    /// Skips validation, for range bounds and for names that were validated earlier.
     pub(crate) fn unchecked(text: &str) -> Name {
         Name(text.into())
     }
 }
 
-/// The id of a task, unique in its namespace: any text of 1 to 128 bytes without control characters. Shown and
-/// persisted as this text.
+/// A task id, unique within its namespace: 1 to 128 bytes without control characters. Persisted as text.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct TaskId(IdRepr);
 
-/// Millions of ids are in memory and most are UUIDs. Each text has one form, so that equal ids are equal.
+/// Millions of ids are in memory, and most are UUIDs. Each text has exactly one representation, so equality holds.
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum IdRepr {
-    /// An id whose text is a UUID in lower case with hyphens.
+    /// A lower-case, hyphenated UUID.
     Uuid(Uuid),
     Text(Arc<str>),
 }
@@ -91,7 +90,7 @@ impl TaskId {
         Ok(TaskId::unchecked(text))
     }
 
-    /// Returns whether the first feature level has the id: `[A-Za-z0-9._~-]{1,128}`.
+    /// Whether the id matches `[A-Za-z0-9._~-]{1,128}`.
     pub fn is_valid_at_level_1(&self) -> bool {
         let allowed = |b: u8| b.is_ascii_alphanumeric() || b"._~-".contains(&b);
         match &self.0 {
@@ -108,7 +107,7 @@ impl TaskId {
         })
     }
 
-    /// The UUID that the id is with hyphens, in lower or upper case.
+    /// Parses the id as a hyphenated UUID in either case.
     pub fn uuid(&self) -> Option<Uuid> {
         match &self.0 {
             IdRepr::Uuid(uuid) => Some(*uuid),
@@ -153,8 +152,7 @@ impl fmt::Display for TaskId {
     }
 }
 
-/// The key of a record, unique in its namespace: 1 to 512 bytes of UTF-8 without control characters, in the order
-/// of its bytes.
+/// A record key, unique within its namespace: 1 to 512 bytes of UTF-8 without control characters, sorted bytewise.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize, Deserialize)]
 pub struct Key(Arc<str>);
 
@@ -165,7 +163,7 @@ impl Key {
                 "must be 1 to {KEY_BYTES_MAX} bytes of UTF-8 without control characters"
             )));
         }
-        // The store has no such record, and keeps these keys free for a later feature level.
+        // Reserved for a future feature level.
         if text.starts_with('$') {
             return Err(Malformed(
                 "must not start with '$', which is reserved".into(),
@@ -174,14 +172,14 @@ impl Key {
         Ok(Key(text.into()))
     }
 
-    /// The key of a row, which was validated when it entered.
+    /// For keys that were validated earlier.
     pub(crate) fn unchecked(text: &str) -> Key {
         Key(text.into())
     }
 }
 
-/// The fencing token of a lease: 16 bits of incarnation, 48 bits of log index. It only grows, also
-/// across a disaster restore.
+/// A lease's fencing token: 16 bits of incarnation and 48 bits of log index. Tokens always increase, even across a
+/// restore.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -192,7 +190,7 @@ impl Token {
         Token((u64::from(incarnation) << 48) | (index & ((1 << 48) - 1)))
     }
 
-    /// The incarnation of the store that gave the token. Revisions have it in the same place.
+    /// The incarnation that issued the token. Revisions have the same layout.
     pub fn incarnation(self) -> u16 {
         (self.0 >> 48) as u16
     }

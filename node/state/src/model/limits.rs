@@ -1,11 +1,11 @@
 //! The store-wide limits that apply enforces. They are the same on every member; only tests use smaller ones.
 
-/// The highest feature level whose rules this version knows.
+/// The highest feature level that this version supports.
 pub const FEATURE_LEVEL: u32 = 6;
 
-macro_rules! bounds {
-    ($($name:ident: $kind:ty = $most:expr;)*) => {
-        /// The caps that apply itself enforces; the same on every member, but for what its build knows.
+macro_rules! limits {
+    ($($name:ident: $kind:ty = $default:expr;)*) => {
+        /// Identical on every member, except for `feature_level_max`.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub struct Limits {
             $(pub $name: $kind,)*
@@ -13,13 +13,13 @@ macro_rules! bounds {
 
         impl Default for Limits {
             fn default() -> Limits {
-                Limits { $($name: $most,)* }
+                Limits { $($name: $default,)* }
             }
         }
     };
 }
 
-bounds! {
+limits! {
     feature_level_max: u32 = FEATURE_LEVEL;
     task_rows_max: u64 = limits::TASK_ROWS_MAX;
     queues_max: usize = limits::QUEUES_MAX;

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::clocks::{DelayTime, LeaseTime, WallTime};
 use super::id::Token;
 
-/// Where an entry state_now in the log.
+/// The position of an entry in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogPosition(Token);
 
@@ -14,35 +14,35 @@ impl LogPosition {
         LogPosition(Token::new(incarnation, index))
     }
 
-    /// Token of the leases on tasks given by this entry.
+    /// The token of the task leases that this entry grants.
     pub fn token(self) -> Token {
         self.0
     }
 
-    /// The least revision of the rows changed here: like a token it grows across a disaster restore.
+    /// The lowest revision that this entry assigns. Like a token, it increases across a restore.
     pub fn revision(self) -> u64 {
         self.0.0
     }
 }
 
-/// The clocks and counters of the whole store. Persisted as `old/meta.rs` says.
+/// The store's clocks and counters. See `format/meta.rs` for the stored form.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Meta {
     pub lease_time_ms: LeaseTime,
     pub wall_time_ms: WallTime,
     pub feature_level: u32,
-    /// The revision of the last entry applied, with the incarnation in the high bits.
+    /// The revision of the last applied command, with the incarnation in the high bits.
     pub revision: u64,
     pub last_seq: u64,
-    /// The highest member number ever given.
+    /// The highest member id ever allocated.
     pub members_reserved_to: u64,
-    /// The last reservations, so that a retried one gets the same numbers.
+    /// Recent reservations, so that a retry gets the same ids.
     pub reservations: Vec<Reservation>,
-    /// The sum of all steps ahead of the wall time. It never goes back, so a record that has ended does not return.
+    /// The sum of all forward steps of the wall time. It never decreases, so an expired record cannot come back.
     /// Persisted from feature level 2 on.
     pub delay_time_ms: DelayTime,
-    /// The revision at which the last namespace was compacted. Whoever followed its records has to list them again.
-    /// Persisted from feature level 5 on.
+    /// The revision at which a namespace was last removed. Watchers from before it must list again. Persisted from
+    /// feature level 5 on.
     pub namespace_removed_at: u64,
 }
 
@@ -63,7 +63,7 @@ impl Default for Meta {
 }
 
 impl Meta {
-    /// The wall time at which the delay time will be this.
+    /// Converts a delay time to wall time.
     pub fn wall_time_at(&self, delay_time_ms: DelayTime) -> WallTime {
         let ahead = self.wall_time_ms.after(delay_time_ms.0);
         WallTime(ahead.0.saturating_sub(self.delay_time_ms.0))

@@ -1,4 +1,4 @@
-//! The values and rows that the state consists of. Nothing here knows the state as a whole.
+//! The values and rows that make up the state. Nothing here depends on `State`.
 
 mod access;
 mod clocks;

@@ -1,4 +1,4 @@
-//! The numbers by which rows name tasks, queues and namespaces. Each kind has a type, and is persisted as the bare number.
+//! The numeric ids by which rows refer to tasks, queues and namespaces. Each is persisted as a plain number.
 
 use derive_more::Display;
 use serde::{Deserialize, Serialize};
@@ -23,7 +23,7 @@ macro_rules! numbers {
 }
 
 numbers! {
-    /// The number of a task, in the order of creation and never given again. Other crates get the bare number.
+    /// A task's sequence number: assigned in creation order and never reused. Other crates see a plain `u64`.
     Seq(u64);
     QueueId(u32);
     NamespaceId(u32);

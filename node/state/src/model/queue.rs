@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::id::Name;
 use super::numbers::{NamespaceId, QueueId};
 
-/// Persisted as postcard: fields are only ever appended.
+/// Persisted as postcard: only append fields.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueRow {
     pub id: QueueId,
@@ -14,7 +14,7 @@ pub struct QueueRow {
     pub totals: Totals,
 }
 
-/// Counters since the queue came into being.
+/// Counters since the queue was created.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Totals {
     pub created: u64,

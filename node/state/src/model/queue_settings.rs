@@ -9,24 +9,16 @@ use super::numbers::{QueueId, Seq};
 use super::rate_limit::{RateLimit, RecentStarts, WindowMode};
 use limits::ATTEMPTS_DEFAULT;
 
-/// The rules of a queue for each of its groups.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct GroupSettings {
-    pub running_max: u64,
-    /// The tasks of a group run one by one, in the order of their creation.
-    pub ordered: bool,
-}
-
-/// Only queues with rules have a row. Persisted as postcard.
+/// Only queues with settings have a row. Persisted as postcard.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct SettingsRow {
     pub queue: QueueId,
     pub paused: bool,
-    pub rules: Encoded<QueueRules>,
+    pub settings: Encoded<QueueRules>,
     pub starts: RecentStarts,
 }
 
-/// The rules of a queue, with the defaults for those that are not set.
+/// The effective settings of a queue, with defaults filled in.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct QueueSettings {
     pub paused: bool,
@@ -36,29 +28,29 @@ pub(crate) struct QueueSettings {
     pub running_max: u64,
     pub group_running_max: u64,
     pub ordered: bool,
-    /// How many tasks of a FIFO group may run at once: one from feature level 6 on. Before that, an earlier task that
-    /// became available started beside the running one.
+    /// The concurrency limit of a FIFO group: 1 from feature level 6 on. Before that, an earlier task that became
+    /// available could start while another was running.
     pub fifo_running_max: u64,
     pub max_length: u64,
     pub max_bytes: u64,
     pub rate: Option<RateLimit>,
     pub keep_ms: u64,
-    /// Finished tasks beyond this number are kept for `keep_ms_least` alone: a caller who got no answer asks again, and
-    /// has to find the result.
+    /// Finished tasks beyond this count are still retained for `keep_ms_min`, because a caller that lost a response
+    /// retries and must find the result.
     pub keep_tasks: u64,
-    pub keep_ms_least: u64,
+    pub keep_ms_min: u64,
 }
 
 impl QueueSettings {
-    pub fn new(row: &SettingsRow, bounds: &Limits, level: u32) -> QueueSettings {
-        let set = &row.rules.0;
+    pub fn new(row: &SettingsRow, limits: &Limits, level: u32) -> QueueSettings {
+        let set = &row.settings.0;
         let or = |value: u64, default: u64| if value == 0 { default } else { value };
         let first_ms = or(set.retry_ms_first, BackOff::default().first_ms);
         let max_ms = or(set.retry_ms_max, BackOff::default().max_ms.max(first_ms));
         QueueSettings {
             paused: row.paused,
             attempts_max: or(set.attempts_max.into(), ATTEMPTS_DEFAULT.into()) as u32,
-            crashes_max: Some(set.crashes_max).filter(|most| *most > 0),
+            crashes_max: Some(set.crashes_max).filter(|max| *max > 0),
             back_off: match level {
                 ..5 => BackOff {
                     first_ms,
@@ -81,18 +73,18 @@ impl QueueSettings {
             rate: (set.starts_max > 0).then(|| RateLimit {
                 starts_max: set.starts_max.into(),
                 per_ms: or(set.starts_per_ms, 1_000),
-                counts: match level {
-                    ..5 => WindowMode::Shares,
+                mode: match level {
+                    ..5 => WindowMode::Buckets,
                     5.. => WindowMode::Starts,
                 },
             }),
-            keep_ms: or(set.keep_ms, bounds.finished_age_ms_max),
+            keep_ms: or(set.keep_ms, limits.finished_age_ms_max),
             keep_tasks: or(set.keep_tasks, u64::MAX),
-            keep_ms_least: bounds.finished_age_ms_min,
+            keep_ms_min: limits.finished_age_ms_min,
         }
     }
 
-    /// Whether the end of a running task may let another one start.
+    /// Whether a running task that ends may let another one start.
     pub fn limits_concurrency(&self) -> bool {
         self.running_max < u64::MAX || self.group_running_max < u64::MAX || self.ordered
     }
@@ -114,7 +106,15 @@ impl Default for QueueSettings {
     }
 }
 
-/// The waits between the attempts of a task.
+/// The queue settings that apply to each group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct GroupSettings {
+    pub running_max: u64,
+    /// FIFO: a group's tasks run one at a time, in creation order.
+    pub ordered: bool,
+}
+
+/// Exponential backoff between attempts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct BackOff {
     pub first_ms: u64,
@@ -131,8 +131,8 @@ impl Default for BackOff {
 }
 
 impl BackOff {
-    /// The first wait, doubled with every failure up to the longest, and up to a tenth more that differs by task, so
-    /// that tasks which failed together do not come back together.
+    /// Doubles with each failure up to `max_ms`, plus up to 10% of deterministic jitter, so that tasks that failed
+    /// together do not retry together.
     pub fn wait_ms(self, failures: u32, seq: Seq) -> u64 {
         let doublings = failures.saturating_sub(1).min(32);
         let wait_ms = self

@@ -4,58 +4,60 @@ use serde::{Deserialize, Serialize};
 
 use super::clocks::DelayTime;
 
-/// The number of shares in which a period is counted.
-const SHARES: u64 = 16;
+/// The number of buckets per period in `WindowMode::Buckets`.
+const BUCKETS: u64 = 16;
 
-/// The number of starts whose times are kept one by one. Under a greater limit, some starts count together.
+/// The most start times that are stored. Under a higher limit, consecutive starts share a time.
 const TIMES_MAX: u64 = 128;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RateLimit {
     pub starts_max: u64,
     pub per_ms: u64,
-    pub counts: WindowMode,
+    pub mode: WindowMode,
 }
 
-/// The unit of starts that has a time of its own.
+/// How starts are grouped in the window.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum WindowMode {
-    /// A share of the period, by its beginning. All its starts count until its end is old enough, which loses up to a
-    /// share of the rate. Up to feature level 4.
-    Shares,
-    /// A start, or a few that follow each other, by the last one.
+    /// By time bucket. A bucket's starts count until its end leaves the window, which loses up to one bucket of
+    /// throughput. Up to feature level 4.
+    Buckets,
+    /// Individually, or in small runs that take the time of their last start.
     Starts,
 }
 
 impl RateLimit {
-    fn share_ms(self) -> u64 {
-        (self.per_ms / SHARES).max(1)
+    fn bucket_ms(self) -> u64 {
+        (self.per_ms / BUCKETS).max(1)
     }
 
-    /// When the starts with this time count no more.
+    /// When starts with this time leave the window.
     fn end_ms(self, at_ms: DelayTime) -> DelayTime {
-        match self.counts {
-            WindowMode::Shares => at_ms.after(self.share_ms() + self.per_ms),
+        match self.mode {
+            WindowMode::Buckets => at_ms.after(self.bucket_ms() + self.per_ms),
             WindowMode::Starts => at_ms.after(self.per_ms),
         }
     }
 }
 
-/// Times, and how many tasks started then; oldest first.
+/// Pairs of a time and a number of starts, oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecentStarts(Vec<(DelayTime, u64)>);
 
 impl RecentStarts {
     pub(crate) fn left(&self, rate: RateLimit, now_ms: DelayTime) -> u64 {
-        let counting = self.0.iter().filter(|(at, _)| rate.end_ms(*at) > now_ms);
-        let started: u64 = counting.map(|(_, count)| count).sum();
+        let in_window = self.0.iter().filter(|(at, _)| rate.end_ms(*at) > now_ms);
+        let started: u64 = in_window.map(|(_, count)| count).sum();
         rate.starts_max.saturating_sub(started)
     }
 
     pub(crate) fn add(&mut self, rate: RateLimit, now_ms: DelayTime) {
         self.0.retain(|(at, _)| rate.end_ms(*at) > now_ms);
-        match (rate.counts, self.0.last_mut()) {
-            (WindowMode::Shares, Some((from, started))) if now_ms < from.after(rate.share_ms()) => {
+        match (rate.mode, self.0.last_mut()) {
+            (WindowMode::Buckets, Some((from, started)))
+                if now_ms < from.after(rate.bucket_ms()) =>
+            {
                 *started += 1;
             }
             (WindowMode::Starts, Some((last, started)))
@@ -67,27 +69,27 @@ impl RecentStarts {
         }
     }
 
-    /// Returns the same starts for another rate. Those of a share count from the last moment at which they can have
-    /// been.
-    pub(crate) fn under(
+    /// Converts the window to another rate limit. A bucket's starts get the latest time at which they can have
+    /// happened.
+    pub(crate) fn convert(
         &self,
         before: RateLimit,
         rate: RateLimit,
         now_ms: DelayTime,
     ) -> RecentStarts {
-        let keeps_times = before.counts == rate.counts
-            && (before.counts == WindowMode::Starts || rate.per_ms >= before.per_ms);
+        let keeps_times = before.mode == rate.mode
+            && (before.mode == WindowMode::Starts || rate.per_ms >= before.per_ms);
         if keeps_times {
             return self.clone();
         }
-        let shares = self.0.iter().map(|(from, started)| {
-            let last_ms = from.after(before.share_ms() - 1);
+        let buckets = self.0.iter().map(|(from, started)| {
+            let last_ms = from.after(before.bucket_ms() - 1);
             (last_ms.min(now_ms), *started)
         });
-        RecentStarts(shares.collect())
+        RecentStarts(buckets.collect())
     }
 
-    /// When fewer starts count than now.
+    /// When the next start leaves the window.
     pub(crate) fn next_end_ms(&self, rate: RateLimit, now_ms: DelayTime) -> Option<DelayTime> {
         let mut ends = self.0.iter().map(|(at, _)| rate.end_ms(*at));
         ends.find(|end_ms| *end_ms > now_ms)
@@ -98,8 +100,7 @@ impl RecentStarts {
 mod tests {
     use super::*;
 
-    /// Starts as many tasks as the rate allows whenever there are some, and returns their times. No period may have more
-    /// of them than allowed.
+    /// Starts as many tasks as the limit allows, checks that no period exceeds it, and returns the start times.
     fn play(rate: RateLimit, step_ms: u64, mut wanted: impl FnMut(u64) -> u64) -> Vec<u64> {
         let (mut starts, mut times) = (RecentStarts::default(), Vec::new());
         for now_ms in (0..20 * rate.per_ms).step_by(step_ms as usize) {
@@ -127,13 +128,13 @@ mod tests {
     #[test]
     fn a_queue_that_always_has_work_comes_close_to_its_rate() {
         for (starts_max, per_ms, step_ms) in RATES {
-            for (counts, lost) in [(WindowMode::Shares, 8), (WindowMode::Starts, 50)] {
+            for (mode, lost) in [(WindowMode::Buckets, 8), (WindowMode::Starts, 50)] {
                 let rate = RateLimit {
                     starts_max,
                     per_ms,
-                    counts,
+                    mode,
                 };
-                // Work comes in bursts of changing size.
+                // Work arrives in bursts of varying size.
                 let times = play(rate, step_ms, |step| step % 5);
                 let least = 20 * starts_max - 20 * starts_max / lost - 1;
                 assert!(times.len() as u64 >= least, "{rate:?}: {}", times.len());
@@ -142,12 +143,12 @@ mod tests {
     }
 
     #[test]
-    fn work_that_comes_at_just_the_rate_never_waits() {
+    fn work_arriving_at_exactly_the_limit_never_waits() {
         for starts_max in [1, 4, 60, 120] {
             let rate = RateLimit {
                 starts_max,
                 per_ms: 3_600_000,
-                counts: WindowMode::Starts,
+                mode: WindowMode::Starts,
             };
             let times = play(rate, rate.per_ms / starts_max, |_| 1);
             assert_eq!(times.len() as u64, 20 * starts_max);

@@ -9,45 +9,23 @@ use super::meta::Meta;
 use super::numbers::NamespaceId;
 use super::rejection::WriteRejection;
 
-/// Persisted as postcard: fields are only ever appended.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WriteRow {
-    pub revision: u64,
-    /// First 128 bits of BLAKE3 over namespace and request id.
-    pub id: [u8; 16],
-    pub body_hash: [u8; 16],
-    /// When the write was applied.
-    pub lease_time_ms: LeaseTime,
-    pub answer: WriteOutcome,
-}
-
-/// Persisted as postcard: variants are only ever appended.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum WriteOutcome {
-    /// The write was done; these are the new values of all adds.
-    Done(Box<[i64]>),
-    /// Something stood in the direction. A copy is told what does so when it comes.
-    NotDone,
-    Refused(Box<WriteRejection>),
-}
-
-/// Persisted as `StoredRecord`. There are millions of them: each byte here counts.
+/// Persisted as `StoredRecord`. There are millions of these, so every byte matters.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordRow {
     pub revision: u64,
-    /// `NONE`: the record never ends. While it is leased, it does not end either.
+    /// When the TTL ends, or `NONE`. A leased record does not expire.
     pub end_ms: DelayTime,
     pub lease: Option<Box<LeaseRow>>,
-    /// The key, and behind it the value: one piece of the heap instead of two.
+    /// The key followed by the value, in a single allocation.
     pub(crate) text: Arc<[u8]>,
     pub namespace: NamespaceId,
     pub(crate) key_bytes: u16,
-    /// The row is a mark: it has neither value nor lease.
+    /// Whether this is a tombstone, which has no value or lease.
     pub removed: bool,
 }
 
 impl RecordRow {
-    /// A record that is free and never ends. The key has at most 512 bytes.
+    /// An unleased record without a TTL. The key must be at most 512 bytes.
     pub fn new(namespace: NamespaceId, revision: u64, key: &str, value: &[u8]) -> RecordRow {
         RecordRow {
             revision,
@@ -60,7 +38,6 @@ impl RecordRow {
         }
     }
 
-    /// The mark that this record leaves.
     pub fn tombstone(&self, revision: u64) -> RecordRow {
         RecordRow {
             removed: true,
@@ -68,7 +45,7 @@ impl RecordRow {
         }
     }
 
-    /// The row after the end of the lease: the record for its next holder, or a mark.
+    /// The row after its lease ends: the unleased record, or a tombstone.
     pub fn without_lease(&self, revision: u64) -> RecordRow {
         match &self.lease {
             Some(lease) if lease.end != LeaseEnd::Keep => self.tombstone(revision),
@@ -80,8 +57,8 @@ impl RecordRow {
         }
     }
 
-    /// Whether the record is there for its lease alone.
-    pub fn has_no_value(&self) -> bool {
+    /// Whether the record exists only to hold its lease.
+    pub fn is_lease_only(&self) -> bool {
         let lease = self.lease.as_ref();
         lease.is_some_and(|lease| lease.end == LeaseEnd::DropUnlessPut)
     }
@@ -98,18 +75,18 @@ impl RecordRow {
         &self.text[self.key_bytes.into()..]
     }
 
-    /// Bytes of key and value.
+    /// The size of the key and value.
     pub fn bytes(&self) -> u64 {
         self.text.len() as u64
     }
 
-    /// The lease, unless it has run out.
+    /// The lease, unless it has expired.
     pub fn lease(&self, now: &Meta) -> Option<&LeaseRow> {
         let lease = self.lease.as_deref();
         lease.filter(|lease| lease.deadline_ms > now.lease_time_ms)
     }
 
-    /// Whether there still is a record. One that is history its end is gone, also before time has moved it away.
+    /// An expired record counts as absent even before the timer has removed it.
     pub fn is_live(&self, now: &Meta) -> bool {
         if self.removed {
             return false;
@@ -125,26 +102,46 @@ impl RecordRow {
     }
 }
 
-/// Persisted as postcard: fields are only ever appended.
+/// Persisted as postcard: only append fields.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseRow {
-    /// Revision of the write that acquired the lease.
+    /// The revision of the transaction that acquired the lease.
     pub token: u64,
     pub deadline_ms: LeaseTime,
-    /// Length of the lease when it was granted.
+    /// The duration that was originally granted.
     pub lease_ms: u64,
-    /// The holder's name is only shown, and gives no right.
+    /// Informational only: it grants nothing.
     pub holder: Box<str>,
     pub end: LeaseEnd,
 }
 
-/// The fate of a record at the end of its lease. Persisted as postcard: variants are only ever appended.
+/// What happens to a record when its lease ends. Persisted as postcard: only append variants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LeaseEnd {
-    /// The record stays for the next holder.
     Keep,
-    /// The record goes.
     Drop,
-    /// The record goes, since it never had a value. One that is put keeps it. From feature level 5 on.
+    /// Deleted unless it is given a value first. From feature level 5 on.
     DropUnlessPut,
+}
+
+/// Persisted as postcard: only append fields.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WriteRow {
+    pub revision: u64,
+    /// The first 128 bits of BLAKE3 over the namespace and request id.
+    pub id: [u8; 16],
+    pub body_hash: [u8; 16],
+    /// When the transaction was applied.
+    pub lease_time_ms: LeaseTime,
+    pub outcome: WriteOutcome,
+}
+
+/// Persisted as postcard: only append variants.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum WriteOutcome {
+    /// Applied, with the result of each add.
+    Done(Box<[i64]>),
+    /// Blocked. A retry reports the records that block it at that time.
+    NotDone,
+    Rejected(Box<WriteRejection>),
 }

@@ -1,4 +1,4 @@
-//! The reasons for which apply rejects a command. Persisted as postcard, so variants are only ever appended.
+//! The reasons for which apply rejects a command. Persisted as postcard: only append variants.
 
 use std::fmt;
 
@@ -8,20 +8,22 @@ use super::id::{Key, Name, TaskId};
 use crate::model::access::Denial;
 use crate::model::task::TaskState;
 
-/// Why apply said no. Nothing changed. The sentences are for people, and no part of the state.
+/// A rejected command changes nothing. The `Display` texts are not part of the state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Rejection {
     #[error("a different task with id {id} already exists")]
     Duplicate { id: TaskId },
     #[error("task {id} not found")]
     TaskNotFound { id: TaskId },
-    /// Another lease holds the task, or it is settled otherwise.
+    /// Another lease holds the task, or it was settled differently.
     #[error("lease on task {id} lost: the lease token is not current")]
     LeaseLost { id: TaskId },
-    /// The id is a UUIDv7.
-    #[error("id {id} is too old to deduplicate: a finished task with this id may already have been deleted")]
+    /// Only for ids that are a UUIDv7.
+    #[error(
+        "id {id} is too old to deduplicate: a finished task with this id may already have been deleted"
+    )]
     IdTooOld { id: TaskId },
-    /// The store is at a bound. Up to feature level 4.
+    /// A store-wide limit was reached. Up to feature level 4.
     #[error("limit exceeded: {bound}")]
     Full { bound: String },
     #[error(
@@ -30,23 +32,22 @@ pub enum Rejection {
     FeatureNotActive { level: u32 },
     #[error("task {id} already exists and was {}; use Run to retry it", .state.to_string().to_lowercase())]
     AlreadyEnded { id: TaskId, state: TaskState },
-    /// The task state_now where this cannot be done to it.
+    /// The action is not valid in the task's current state.
     #[error("task {id} is {state}")]
     WrongState { id: TaskId, state: TaskState },
     #[error("the payload of task {id} is no longer retained; create the task with a new id")]
     PayloadGone { id: TaskId },
-    /// Another lease holds the record, or none.
+    /// The record has another lease, or none.
     #[error("lease on record {key} lost: the lease token is not current")]
     RecordLeaseLost { key: Key },
     #[error("record {key} is not a decimal integer, or the sum overflows 64 bits")]
     NotANumber { key: Key },
-    /// Another write of the last minutes.
     #[error("request id {request_id} was already used for a different write; use a new one")]
     RequestIdReused { request_id: String },
-    /// The write contradicts itself; `why` names the effects and what they share. Up to feature level 4.
-    #[error("{why}")]
-    Contradiction { why: String },
-    /// Too much happened lately, and it has to become older first. Up to feature level 4.
+    /// Two effects change the same target. Up to feature level 4.
+    #[error("{message}")]
+    Contradiction { message: String },
+    /// A limit that lifts over time was reached. Up to feature level 4.
     #[error("limit exceeded: {bound}")]
     Quota { bound: String },
     #[error(
@@ -54,8 +55,8 @@ pub enum Rejection {
     )]
     ParentStarted { id: TaskId },
     // From feature level 5 on, in place of `Full`, `Quota` and `Contradiction`:
-    #[error("limit exceeded: {most} {}", .limit.unit())]
-    AtLimit { limit: LimitKind, most: u64 },
+    #[error("limit exceeded: {max} {}", .limit.unit())]
+    AtLimit { limit: LimitKind, max: u64 },
     #[error("an earlier effect already changes {what}")]
     ChangedTwice { what: Changed },
     #[error(
@@ -64,7 +65,7 @@ pub enum Rejection {
     QueueInUse { queue: Name, tasks: u64 },
     #[error("schedule {name} not found")]
     ScheduleNotFound { name: Name },
-    #[error("{} lacks the {} permission on {}", .0.caller, .0.right, .0.scope)]
+    #[error("{} lacks the {} permission on {}", .0.caller, .0.permission, .0.scope)]
     NotAllowed(Box<Denial>),
     // From feature level 6 on:
     #[error("queue {queue} is full: its {setting} is {limit}")]
@@ -101,7 +102,7 @@ pub enum QueueLimit {
     Bytes,
 }
 
-/// A limit of the whole store.
+/// A store-wide limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LimitKind {
     Tasks,
@@ -116,9 +117,9 @@ pub enum LimitKind {
     /// Members in one reservation.
     MembersReserved,
     MemberNumber,
-    /// Bytes of the writes of the last minutes. This limit lifts by itself.
+    /// The size of recent transactions, which shrinks over time.
     WriteBytes,
-    /// Labels, traces and the like of all tasks.
+    /// The size of all labels, traces and progress.
     DetailsBytes,
 }
 
@@ -143,7 +144,8 @@ impl LimitKind {
     }
 }
 
-/// The record, task or unique key that an effect of a write changes.
+/// A record, task or unique key that an effect changes. Feature levels 1 to 4 store its `Display` text, so that must
+/// not change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Changed {
     Record(Key),
@@ -161,14 +163,14 @@ impl fmt::Display for Changed {
     }
 }
 
-/// Nothing was done. `at` is the condition or effect at fault; none where it is the write as a whole.
+/// A rejected transaction. `at` is the offending condition or effect, or `None` if it was rejected as a whole.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteRejection {
     pub at: Option<WritePart>,
-    pub why: Rejection,
+    pub rejection: Rejection,
 }
 
-/// A condition or effect by its place in the write, from 0.
+/// The zero-based index of a condition or effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WritePart {
     Condition(u32),

@@ -11,33 +11,21 @@ use super::id::{Name, TaskId};
 use super::numbers::NamespaceId;
 use crate::model::task::CreateTasks;
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct ScheduleTick {
-    /// The name of the schedule, whose namespace is that of `create`.
-    pub name: Name,
-    /// Revision of the row from which the leader has made the tick.
-    pub revision: u64,
-    /// Wall time of the tick after this one; 0: there is none.
-    pub next_ms: u64,
-    /// The task of the tick. Without one, only `next_ms` is noted.
-    pub create: CreateTasks,
-}
-
-/// Persisted as postcard: fields are only ever appended.
+/// Persisted as postcard: only append fields.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScheduleRow {
     pub namespace: NamespaceId,
     pub name: Name,
-    /// Revision of the last change. Each tick is a change.
+    /// Every tick changes the revision.
     pub revision: u64,
-    /// The next tick; `NONE`: there is none.
+    /// The next tick, or `NONE`.
     pub next_ms: WallTime,
-    /// When the leader looks at the schedule: soon enough even if `next_ms` was computed with a clock
-    /// that was far ahead.
+    /// When the leader checks the schedule. It is in delay time, so it arrives even if `next_ms` was computed with a
+    /// clock that was far ahead.
     pub due_ms: DelayTime,
-    /// The last tick that has created a task; `NONE` before the first.
+    /// The last tick that created a task, or `NONE`.
     pub last_ms: WallTime,
-    /// An encoded `v1::Schedule` with what the user has set.
+    /// The user's encoded `v1::Schedule`.
     pub definition: Bytes,
 }
 
@@ -53,7 +41,19 @@ impl ScheduleRow {
     }
 }
 
-/// Names the queue into which a schedule puts its tasks.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct ScheduleTick {
+    /// The schedule's name. Its namespace is that of `create`.
+    pub name: Name,
+    /// The revision of the row from which the leader computed the tick.
+    pub revision: u64,
+    /// Wall time of the following tick, or 0 if there is none.
+    pub next_ms: u64,
+    /// The task to create. If there is none, only `next_ms` is updated.
+    pub create: CreateTasks,
+}
+
+/// The queue that a schedule creates its tasks in.
 pub fn queue_of_schedule(definition: &[u8]) -> Option<Name> {
     let schedule = v1::Schedule::decode(definition).ok()?;
     Name::parse(&schedule.queue).ok()

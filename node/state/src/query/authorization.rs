@@ -8,25 +8,25 @@ use crate::model::{
 use crate::store::State;
 
 impl State {
-    /// Checks a right on the queue of a task. A task that is not there is left to the operation.
+    /// Checks a permission on a task's queue. A missing task passes, and is reported by the operation itself.
     pub fn check_task(
         &self,
         caller: Option<&Caller>,
-        right: Permission,
+        permission: Permission,
         namespace: &Name,
         id: &TaskId,
     ) -> Result<(), Rejection> {
         let row = caller.and_then(|_| self.task(namespace, id));
         let queue = row.and_then(|row| Some(self.queue_names(row.queue)?.1));
         let absent = || Rejection::TaskNotFound { id: id.clone() };
-        self.check_queue(caller, right, namespace, queue, absent)
+        self.check_queue(caller, permission, namespace, queue, absent)
     }
 
-    /// Whoever may not even read the queue gets the same answer as for something that is not there.
+    /// A caller that may not even read the queue gets the `absent` error, which reveals nothing.
     fn check_queue(
         &self,
         caller: Option<&Caller>,
-        right: Permission,
+        permission: Permission,
         namespace: &Name,
         queue: Option<Name>,
         absent: impl Fn() -> Rejection,
@@ -35,7 +35,7 @@ impl State {
             return Ok(());
         };
         let scope = Scope::Queue(namespace.clone(), queue);
-        let denied = self.check_permission(caller, right, scope.clone());
+        let denied = self.check_permission(caller, permission, scope.clone());
         denied.map_err(
             |denial| match self.check_permission(caller, Permission::Read, scope) {
                 Ok(()) => Rejection::NotAllowed(denial),
@@ -44,7 +44,7 @@ impl State {
         )
     }
 
-    /// A child holds up its parent, so it needs the same right on the queue of both.
+    /// A child blocks its parent, so creating one requires `Create` on the parent's queue too.
     pub(crate) fn check_parent(
         &self,
         caller: Option<&Caller>,
@@ -59,18 +59,18 @@ impl State {
     pub fn check_schedule_of(
         &self,
         caller: Option<&Caller>,
-        right: Permission,
+        permission: Permission,
         namespace: &Name,
         name: &Name,
     ) -> Result<(), Rejection> {
         let row = caller.and_then(|_| self.schedule(namespace, name));
         let queue = row.and_then(|row| queue_of_schedule(&row.definition));
         let absent = || Rejection::ScheduleNotFound { name: name.clone() };
-        self.check_queue(caller, right, namespace, queue, absent)
+        self.check_queue(caller, permission, namespace, queue, absent)
     }
 
-    /// The patterns of names with this prefix that a caller may read. A store without rules shows all of them. A list looks
-    /// at no other names, so that neither a page nor the token of the next one has a name that is hidden from the caller.
+    /// The names with this prefix that the caller may read. Lists scan only these, so that neither a page nor its
+    /// cursor reveals a hidden name.
     pub(crate) fn readable(
         &self,
         caller: Option<&Caller>,

@@ -1,4 +1,4 @@
-//! Lists queues with their counters, and finds those that a person should look at.
+//! Lists queues with their statistics, and selects the queues that get their own metrics.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -10,19 +10,18 @@ use crate::model::{Caller, Name, NamespaceId, Permission, QueueId, ResourceKind,
 use crate::store::State;
 use limits::{LIST_SCAN_ROWS_MAX, PAGE_SIZE_MAX};
 
-/// Queues that one step of a survey looks at.
+/// Queues scanned per survey step.
 const STEP_QUEUES: usize = 2_000;
 
-/// Which queues a list has.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueFilter {
     /// `None` means every namespace.
     pub namespace: Option<Name>,
-    /// The beginning of the queues' names.
+    /// A prefix of the queue name.
     pub prefix: String,
 }
 
-/// Where a page begins. Neither text needs to be a name.
+/// Where a page starts. The strings need not be valid names.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueCursor {
     pub namespace: String,
@@ -32,18 +31,18 @@ pub struct QueueCursor {
 #[derive(Debug, Clone, PartialEq)]
 pub struct QueuePage {
     pub queues: Vec<v1::ListedQueue>,
-    /// Where the next page begins. `None` at the end. A page may be short, even empty, before the end.
+    /// `None` on the last page. Earlier pages may be short or even empty.
     pub next: Option<QueueCursor>,
 }
 
-/// Sums over all queues. It is made in steps, because nothing is applied while a step reads the state.
+/// Totals over all queues. They are collected in steps, because apply is blocked while a step reads the state.
 #[derive(Debug, Default)]
 pub struct Survey {
-    /// The number of tasks by state, in the order of the states.
+    /// Indexed by `TaskState`.
     pub tasks: [u64; TaskState::COUNT],
     pub oldest_available_ms: u64,
     ranks: Vec<QueueRank>,
-    looked_at: usize,
+    scanned: usize,
 }
 
 impl Survey {
@@ -51,8 +50,8 @@ impl Survey {
         self.ranks.len() as u64
     }
 
-    /// Chooses the queues that a person should look at, if there are more than `max`: those with the most
-    /// unfinished tasks, and those whose oldest available task has waited longest, half of each.
+    /// Selects at most `max` queues: half by the number of unfinished tasks, and half by the age of the oldest
+    /// available task.
     pub fn choose(&mut self, max: usize) -> BTreeSet<QueueId> {
         if self.ranks.len() <= max {
             return self.ranks.iter().map(|rank| rank.id).collect();
@@ -62,8 +61,7 @@ impl Survey {
         chosen
     }
 
-    /// Returns the first queues by a number. Among equals the oldest queues come first, so that idle ones do not
-    /// take turns.
+    /// The top queues by a measure. Ties go to the lowest id, so that the selection of idle queues is stable.
     fn highest(&mut self, count: usize, by: impl Fn(&QueueRank) -> u64) -> BTreeSet<QueueId> {
         let order = |rank: &QueueRank| (Reverse(by(rank)), rank.id);
         self.ranks.select_nth_unstable_by_key(count, order);
@@ -79,8 +77,21 @@ struct QueueRank {
 }
 
 impl State {
-    /// Returns queues in the order of their namespaces' and their own names, as far as a caller may read them. `now_ms`
-    /// turns the oldest available task into an age.
+    /// Returns a queue with its settings. An unknown queue is reported as empty. Ages are relative to `now_ms`.
+    pub fn queue(&self, namespace: &Name, queue: &Name, now_ms: u64) -> v1::Queue {
+        let id = self.queue_id(namespace, queue);
+        let row = id.and_then(|id| self.tables.settings.get(&id));
+        let stats = id.and_then(|id| self.stats(id, now_ms));
+        v1::Queue {
+            namespace: namespace.to_string(),
+            queue: queue.to_string(),
+            paused: row.is_some_and(|row| row.paused),
+            rules: Some(row.map_or_else(v1::QueueRules::default, |row| row.settings.0)),
+            stats: Some(stats.unwrap_or_default()),
+        }
+    }
+
+    /// Lists the queues that the caller may read, by namespace and name. Ages are relative to `now_ms`.
     pub fn list_queues(
         &self,
         caller: Option<&Caller>,
@@ -95,13 +106,13 @@ impl State {
         let namespaces = self.namespaces_for(caller, first);
         let namespaces = namespaces.take_while(|(name, _)| only.is_none_or(|only| only == *name));
         let mut queues = Vec::new();
-        for (looked_at, (namespace, id)) in namespaces.enumerate() {
-            let place = |queue: &str| QueueCursor {
+        for (scanned, (namespace, id)) in namespaces.enumerate() {
+            let cursor = |queue: &str| QueueCursor {
                 namespace: namespace.as_str().to_owned(),
                 queue: queue.to_owned(),
             };
-            if looked_at == LIST_SCAN_ROWS_MAX {
-                let next = Some(place(""));
+            if scanned == LIST_SCAN_ROWS_MAX {
+                let next = Some(cursor(""));
                 return QueuePage { queues, next };
             }
             let first = match namespace.as_str() == from.namespace {
@@ -113,7 +124,7 @@ impl State {
                 let covered = |(name, _): &(&Name, QueueId)| pattern.covers(name.as_str());
                 for (queue, id) in of_namespace.take_while(covered) {
                     if queues.len() == size {
-                        let next = Some(place(queue.as_str()));
+                        let next = Some(cursor(queue.as_str()));
                         return QueuePage { queues, next };
                     }
                     queues.extend(self.listed_queue(id, now_ms));
@@ -123,7 +134,7 @@ impl State {
         QueuePage { queues, next: None }
     }
 
-    /// The namespaces in which a caller may read something, from a place in the order of names on.
+    /// The namespaces at or after `first` in which the caller may read something.
     fn namespaces_for<'a>(
         &'a self,
         caller: Option<&'a Caller>,
@@ -141,49 +152,11 @@ impl State {
         Box::new(known)
     }
 
-    /// Takes the next step of a survey. Returns whether more steps follow.
-    pub fn survey(&self, survey: &mut Survey, now_ms: u64) -> bool {
-        let from = survey.looked_at;
-        // Queues can have gone since the last step.
-        let queues = self.index.queues.get(from..).unwrap_or_default();
-        survey.looked_at += STEP_QUEUES;
-        for (at, queue) in queues.iter().take(STEP_QUEUES).enumerate() {
-            if queue.is_none() {
-                continue;
-            }
-            let oldest_available_ms = queue.oldest_available_ms(&self.tables.tasks, now_ms);
-            survey.ranks.push(QueueRank {
-                id: QueueId((from + at) as u32),
-                unfinished: queue.unfinished(),
-                oldest_available_ms,
-            });
-            survey.oldest_available_ms = survey.oldest_available_ms.max(oldest_available_ms);
-            let counts = survey.tasks.iter_mut().zip(queue.counts);
-            counts.for_each(|(sum, count)| *sum += count);
-        }
-        queues.len() > STEP_QUEUES
-    }
-
-    /// Returns a queue with its rules. One that never had tasks or rules is empty. `now_ms` turns the oldest available
-    /// task into an age.
-    pub fn queue(&self, namespace: &Name, queue: &Name, now_ms: u64) -> v1::Queue {
-        let id = self.queue_id(namespace, queue);
-        let rules = id.and_then(|id| self.tables.rules.get(&id));
-        let stats = id.and_then(|id| self.stats(id, now_ms));
-        v1::Queue {
-            namespace: namespace.to_string(),
-            queue: queue.to_string(),
-            paused: rules.is_some_and(|row| row.paused),
-            rules: Some(rules.map_or_else(v1::QueueRules::default, |row| row.rules.0)),
-            stats: Some(stats.unwrap_or_default()),
-        }
-    }
-
-    /// Returns a queue as lists and metrics have it. The service adds its last minutes.
+    /// Returns a queue as lists and metrics show it. The service fills in `recent`.
     pub fn listed_queue(&self, id: QueueId, now_ms: u64) -> Option<v1::ListedQueue> {
         let (namespace, queue) = self.queue_names(id)?;
-        let row = self.tables.rules.get(&id);
-        let settings = row.map_or_else(v1::QueueRules::default, |row| row.rules.0);
+        let row = self.tables.settings.get(&id);
+        let settings = row.map_or_else(v1::QueueRules::default, |row| row.settings.0);
         Some(v1::ListedQueue {
             namespace: namespace.to_string(),
             queue: queue.to_string(),
@@ -218,5 +191,28 @@ impl State {
             unfinished_bytes: queue.unfinished_bytes,
             oldest_available_ms: queue.oldest_available_ms(&self.tables.tasks, now_ms),
         })
+    }
+
+    /// Runs the next step of a survey, and returns whether more remain.
+    pub fn survey(&self, survey: &mut Survey, now_ms: u64) -> bool {
+        let from = survey.scanned;
+        // Queues may have been removed since the last step.
+        let queues = self.index.queues.get(from..).unwrap_or_default();
+        survey.scanned += STEP_QUEUES;
+        for (at, queue) in queues.iter().take(STEP_QUEUES).enumerate() {
+            if queue.is_none() {
+                continue;
+            }
+            let oldest_available_ms = queue.oldest_available_ms(&self.tables.tasks, now_ms);
+            survey.ranks.push(QueueRank {
+                id: QueueId((from + at) as u32),
+                unfinished: queue.unfinished(),
+                oldest_available_ms,
+            });
+            survey.oldest_available_ms = survey.oldest_available_ms.max(oldest_available_ms);
+            let counts = survey.tasks.iter_mut().zip(queue.counts);
+            counts.for_each(|(sum, count)| *sum += count);
+        }
+        queues.len() > STEP_QUEUES
     }
 }

@@ -1,4 +1,4 @@
-//! Reads records and their changes.
+//! Gets, lists and watches records.
 
 use std::sync::Arc;
 
@@ -15,21 +15,21 @@ pub struct Record {
     pub key: Key,
     pub value: Bytes,
     pub revision: u64,
-    /// Wall time at which the record ends; 0: never.
+    /// The wall time at which the record expires, or 0.
     pub expires_ms: u64,
-    /// The holder, the token and the time left are empty or 0 while the record is free.
+    /// `holder`, `lease_token` and `lease_ms` are empty or 0 if the record is not leased.
     pub holder: String,
     pub lease_token: u64,
-    /// Milliseconds left of the lease.
+    /// The remaining lease time.
     pub lease_ms: u64,
 }
 
-/// The changes since a revision: each changed key once, with its newest value, by revision and key.
+/// The changes after a revision: each changed key once with its newest value, ordered by revision and key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordChanges {
     pub changes: Vec<RecordChange>,
-    /// Where the next request goes on: everything up to this revision is here, and of the revision itself
-    /// everything up to `last_key`, if that is there.
+    /// The cursor for the next request. All changes up to this revision are included, or only up to `last_key` within
+    /// it if that is set.
     pub revision: u64,
     pub last_key: Option<Key>,
     pub more: bool,
@@ -37,20 +37,14 @@ pub struct RecordChanges {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordChange {
-    /// A removed record has only its key and revision.
+    /// A deleted record has only its key and revision.
     pub record: Record,
     pub removed: bool,
 }
 
-/// Marks of removed records are gone after this revision: the caller has to list again.
+/// Tombstones after the requested revision were dropped, so the caller must list again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Compacted;
-
-/// The bytes that a record takes in an answer, about.
-pub(crate) fn response_bytes(row: &RecordRow) -> usize {
-    let holder = row.lease.as_ref().map_or(0, |lease| lease.holder.len());
-    RECORD_BYTES_BESIDE + row.bytes() as usize + holder
-}
 
 impl State {
     pub fn record(&self, namespace: &Name, key: &Key) -> Option<Record> {
@@ -58,10 +52,10 @@ impl State {
         Some(self.view_record(self.live_record(namespace, key)?))
     }
 
-    /// Records with a prefix that a caller may read, by key. If there may be more, the key after which they begin comes
-    /// with them, and `after` is that key for the next page. A page may be short, even empty, where many records are
-    /// history their end and not yet moved away. One record is given whatever its size.
-    #[expect(clippy::too_many_arguments, reason = "each says what the page has")]
+    /// Lists the records with a prefix that the caller may read, by key. If there may be more, also returns the `after`
+    /// key for the next page. A page may be short or even empty where many expired records await removal. The first
+    /// record is returned whatever its size.
+    #[expect(clippy::too_many_arguments, reason = "they are all page parameters")]
     pub fn records(
         &self,
         caller: Option<&Caller>,
@@ -72,7 +66,7 @@ impl State {
         records_max: usize,
         bytes_max: usize,
     ) -> (Vec<Record>, Option<Key>) {
-        let Some(number) = self.index.namespace(namespace) else {
+        let Some(namespace_id) = self.index.namespace(namespace) else {
             return (Vec::new(), None);
         };
         let mut wanted = self.listable_keys(caller, namespace, prefix);
@@ -87,8 +81,11 @@ impl State {
                 None => {}
             }
             let (first, end) = (&keys.start, &keys.end);
-            let kept = &self.tables.records.kept;
-            let rows = kept.range((number.into(), 0, first), (number.into(), 0, end));
+            let live = &self.tables.records.live;
+            let rows = live.range(
+                (namespace_id.into(), 0, first),
+                (namespace_id.into(), 0, end),
+            );
             let rows: Box<dyn Iterator<Item = &Arc<RecordRow>>> = match descending {
                 true => Box::new(rows.rev()),
                 false => Box::new(rows),
@@ -96,18 +93,18 @@ impl State {
             rows
         });
         let (mut records, mut bytes, mut last) = (Vec::new(), 0, None::<&RecordRow>);
-        for (looked_at, row) in rows.enumerate() {
-            let state_now = row.is_live(&self.tables.meta);
-            if state_now {
+        for (scanned, row) in rows.enumerate() {
+            let is_live = row.is_live(&self.tables.meta);
+            if is_live {
                 bytes += response_bytes(row);
             }
-            let is_full = looked_at == LIST_SCAN_ROWS_MAX
-                || state_now
+            let is_full = scanned == LIST_SCAN_ROWS_MAX
+                || is_live
                     && (records.len() == records_max || !records.is_empty() && bytes > bytes_max);
             if let Some(last) = last.filter(|_| is_full) {
                 return (records, Some(Key::unchecked(last.key())));
             }
-            if state_now {
+            if is_live {
                 records.push(self.view_record(row));
             }
             last = Some(row);
@@ -115,8 +112,8 @@ impl State {
         (records, None)
     }
 
-    /// The changes of keys in one of these ranges after a revision, and in this revision after `after_key`, if
-    /// that is given. A page may be short, even empty, while there are `more`. One change is given whatever its size.
+    /// Returns the changes in these key ranges after a revision, or after `after_key` within it. A page may be short or
+    /// even empty while `more` is set. The first change is returned whatever its size.
     pub fn changes_of(
         &self,
         namespace: &Name,
@@ -126,7 +123,7 @@ impl State {
         bytes_max: usize,
     ) -> Result<RecordChanges, Compacted> {
         let now = self.revision();
-        // Revision 0 is before everything, in every incarnation.
+        // Revision 0 precedes everything in every incarnation.
         if after_revision != 0 && Token(after_revision).incarnation() != Token(now).incarnation() {
             return Err(Compacted);
         }
@@ -143,35 +140,36 @@ impl State {
                 false => Ok(page),
             };
         };
-        // A page that ended inside a revision told only some of its changes.
-        let told = match after_key {
+        // A page that ended within a revision reported only some of its changes.
+        let complete_to = match after_key {
             Some(_) => after_revision.saturating_sub(1),
             None => after_revision,
         };
         let compacted = self.tables.records.compacted.get(&namespace);
-        if compacted.is_some_and(|compacted| told < *compacted) {
+        if compacted.is_some_and(|compacted| complete_to < *compacted) {
             return Err(Compacted);
         }
         let first = after_key.map(successor).unwrap_or_default();
         let rows = self.record_index.changes.range(
-            (namespace.into(), told.saturating_add(1), &first),
+            (namespace.into(), complete_to.saturating_add(1), &first),
             (u64::from(namespace) + 1, 0, b""),
         );
         let (mut bytes, mut last_revision) = (0, None);
-        for (looked_at, row) in rows.enumerate() {
-            let is_asked_for = wanted.iter().any(|one| one.covers(row.key()))
+        for (scanned, row) in rows.enumerate() {
+            let is_wanted = wanted.iter().any(|one| one.covers(row.key()))
                 && (row.removed || row.is_live(&self.tables.meta));
-            if is_asked_for {
+            if is_wanted {
                 bytes += response_bytes(row);
             }
-            // Keys that were not asked for may be hidden from the caller. So a page ends with a change that it tells, or
-            // where a revision ends: a revision has at most as many rows as a tick.
+            // Other keys may be hidden from the caller, so a page ends only at a reported change or at the end of a
+            // revision. A revision has a bounded number of rows.
             let is_full = page.changes.len() == changes_max || bytes > bytes_max;
-            let told = page.changes.last().filter(|_| is_full);
-            let told = told.map(|last| (last.record.revision, Some(last.record.key.clone())));
+            let last_change = page.changes.last().filter(|_| is_full);
+            let last_change =
+                last_change.map(|last| (last.record.revision, Some(last.record.key.clone())));
             let ended = last_revision.filter(|last| *last != row.revision);
-            let ended = ended.filter(|_| looked_at >= LIST_SCAN_ROWS_MAX);
-            if let Some((revision, last_key)) = told.or(ended.map(|last| (last, None))) {
+            let ended = ended.filter(|_| scanned >= LIST_SCAN_ROWS_MAX);
+            if let Some((revision, last_key)) = last_change.or(ended.map(|last| (last, None))) {
                 return Ok(RecordChanges {
                     revision,
                     last_key,
@@ -179,7 +177,7 @@ impl State {
                     ..page
                 });
             }
-            if is_asked_for {
+            if is_wanted {
                 page.changes.push(RecordChange {
                     record: self.view_record(row),
                     removed: row.removed,
@@ -208,7 +206,13 @@ impl State {
     }
 }
 
-/// The first key after this one.
+/// A record's approximate size in a response.
+pub(crate) fn response_bytes(row: &RecordRow) -> usize {
+    let holder = row.lease.as_ref().map_or(0, |lease| lease.holder.len());
+    RECORD_BYTES_BESIDE + row.bytes() as usize + holder
+}
+
+/// The smallest key greater than this one.
 fn successor(key: &str) -> Vec<u8> {
     [key.as_bytes(), b"\0"].concat()
 }

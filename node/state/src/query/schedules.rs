@@ -1,4 +1,4 @@
-//! Reads schedules: those that are due for the leader, and pages of them for users.
+//! Finds due schedules for the leader, and lists schedules for users.
 
 use std::sync::Arc;
 
@@ -6,13 +6,45 @@ use crate::model::{Caller, Name, Pattern, ResourceKind, ScheduleRow, WallTime};
 use crate::store::State;
 
 impl State {
-    /// The wall time at which the leader should look at a schedule.
-    pub(crate) fn next_schedule_ms(&self) -> Option<WallTime> {
-        let (due_ms, ..) = self.schedule_index.due.first()?;
-        Some(self.tables.meta.wall_time_at(*due_ms))
+    /// Lists the schedules whose queues the caller may read, starting at `from`. Also returns the first name of the
+    /// next page.
+    pub fn schedules(
+        &self,
+        caller: Option<&Caller>,
+        namespace: &Name,
+        from: &str,
+        count_max: usize,
+        bytes_max: usize,
+    ) -> (Vec<ScheduleRow>, Option<Name>) {
+        let Some(namespace_id) = self.index.namespace(namespace) else {
+            return (Vec::new(), None);
+        };
+        let all = &self.tables.schedules;
+        let queues = self.readable(caller, namespace, ResourceKind::Queues, "");
+        let rows: Vec<_> = match queues == Pattern::ALL {
+            true => {
+                let rows = all.range((namespace_id, Name::unchecked(from))..);
+                let rows = rows.map(|(_, row)| row);
+                let rows = rows.take_while(|row| row.namespace == namespace_id);
+                rows.take(count_max + 1).collect()
+            }
+            false => {
+                let names = self
+                    .schedule_index
+                    .names(namespace_id, &queues, from, count_max + 1);
+                let rows = names.into_iter();
+                rows.filter_map(|name| all.get(&(namespace_id, name.clone())))
+                    .collect()
+            }
+        };
+        let (page, rest) = rows.split_at(fitting(rows.iter().copied(), bytes_max).min(count_max));
+        (
+            page.iter().map(|row| ScheduleRow::clone(row)).collect(),
+            rest.first().map(|row| row.name.clone()),
+        )
     }
 
-    /// The schedules at which the leader should look by a wall time, the earliest first, with their namespaces.
+    /// The schedules that are due at a wall time, earliest first, with their namespaces.
     pub fn due_schedules(
         &self,
         wall_time_ms: u64,
@@ -33,51 +65,19 @@ impl State {
         rows
     }
 
-    /// The schedules of a namespace whose queues a caller may read, from a place in the order of names on, and the name of
-    /// the one that comes next.
-    pub fn schedules(
-        &self,
-        caller: Option<&Caller>,
-        namespace: &Name,
-        from: &str,
-        count_max: usize,
-        bytes_max: usize,
-    ) -> (Vec<ScheduleRow>, Option<Name>) {
-        let Some(number) = self.index.namespace(namespace) else {
-            return (Vec::new(), None);
-        };
-        let all = &self.tables.schedules;
-        let queues = self.readable(caller, namespace, ResourceKind::Queues, "");
-        let rows: Vec<_> = match queues == Pattern::ALL {
-            true => {
-                let rows = all.range((number, Name::unchecked(from))..);
-                let rows = rows.map(|(_, row)| row);
-                let rows = rows.take_while(|row| row.namespace == number);
-                rows.take(count_max + 1).collect()
-            }
-            false => {
-                let names = self
-                    .schedule_index
-                    .names(number, &queues, from, count_max + 1);
-                let rows = names.into_iter();
-                rows.filter_map(|name| all.get(&(number, name.clone())))
-                    .collect()
-            }
-        };
-        let (page, rest) = rows.split_at(fitting(rows.iter().copied(), bytes_max).min(count_max));
-        (
-            page.iter().map(|row| ScheduleRow::clone(row)).collect(),
-            rest.first().map(|row| row.name.clone()),
-        )
+    /// The wall time at which the next schedule is due.
+    pub(crate) fn next_schedule_ms(&self) -> Option<WallTime> {
+        let (due_ms, ..) = self.schedule_index.due.first()?;
+        Some(self.tables.meta.wall_time_at(*due_ms))
     }
 }
 
-/// Counts the first rows that fit into `bytes_max` together. The first row always counts.
+/// Counts the leading rows that fit in `bytes_max`. The first row always counts.
 fn fitting<'a>(rows: impl Iterator<Item = &'a Arc<ScheduleRow>>, bytes_max: usize) -> usize {
     let mut bytes = 0;
-    let rows = rows.enumerate().take_while(|(place, row)| {
+    let rows = rows.enumerate().take_while(|(index, row)| {
         bytes += row.bytes();
-        *place == 0 || bytes <= bytes_max as u64
+        *index == 0 || bytes <= bytes_max as u64
     });
     rows.count()
 }

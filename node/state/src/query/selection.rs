@@ -1,7 +1,7 @@
-//! Which tasks of a queue a list or an action is about.
+//! Selects tasks by state and label, for lists and bulk actions.
 //!
-//! A selection is written as one list of criteria, each with a tag. Up to feature level 4 all criteria are states, whose
-//! tags are their numbers. So a new criterion needs a tag and a level here, and no new request or command.
+//! A selection is encoded as a list of tagged criteria. Up to feature level 4 all criteria are states, tagged with
+//! their variant index. A new criterion therefore needs only a tag and a level, not a new request or command.
 
 use std::fmt;
 
@@ -11,15 +11,15 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::model::{TaskRow, TaskState};
 use crate::store::State;
 
-/// The tag of a label. The tags below are kept for states.
+/// Lower tags are reserved for states.
 const LABEL: u32 = 64;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<Criterion>", into = "Vec<Criterion>")]
 pub struct Selection {
-    /// A task is in one of these states. Empty means every state.
+    /// Matches any of these states. Empty matches every state.
     pub states: Vec<TaskState>,
-    /// A task has all these labels.
+    /// Matches tasks that have all of these labels.
     pub labels: Vec<String>,
 }
 
@@ -31,7 +31,7 @@ impl Selection {
         }
     }
 
-    /// Returns the feature level from which every member can read this selection.
+    /// The feature level that this selection requires.
     pub fn level(&self) -> u32 {
         let levels = Vec::from(self.clone()).into_iter().map(|one| match one {
             Criterion::Label(_) => 5,
@@ -42,7 +42,7 @@ impl Selection {
         levels.max().unwrap_or(1)
     }
 
-    pub(crate) fn takes(&self, row: &TaskRow, state: &State) -> bool {
+    pub(crate) fn matches(&self, row: &TaskRow, state: &State) -> bool {
         (self.states.is_empty() || self.states.contains(&row.state()))
             && state.has_labels(row.seq, &self.labels)
     }
@@ -85,14 +85,14 @@ impl Serialize for Criterion {
 
 impl<'de> Deserialize<'de> for Criterion {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Criterion, D::Error> {
-        deserializer.deserialize_tuple(2, Tagged)
+        deserializer.deserialize_tuple(2, CriterionVisitor)
     }
 }
 
-/// Reads a tag, and the value behind it if that tag has one.
-struct Tagged;
+/// Reads a tag, and its value if it has one.
+struct CriterionVisitor;
 
-impl<'de> Visitor<'de> for Tagged {
+impl<'de> Visitor<'de> for CriterionVisitor {
     type Value = Criterion;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,4 +1,4 @@
-//! Turns the rows of tasks and queues into the messages that callers get. No other place does.
+//! Converts task rows into the messages that callers see.
 
 use bytes::Bytes;
 use taskstore_api::v1::{self, Wait};
@@ -7,38 +7,13 @@ use crate::model::{Carried, Phase, TaskRow, TaskState, TaskView, WallTime, failu
 use crate::store::State;
 
 impl State {
-    pub(crate) fn errors(&self, row: &TaskRow) -> Vec<v1::TaskError> {
-        let Some(found) = self.tables.errors.get(&row.seq) else {
-            return Vec::new();
-        };
-        let errors = found.errors.iter().map(|error| v1::TaskError {
-            failed_ms: error.failed_ms.0,
-            message: failure::message(&error.text),
-        });
-        let mut errors: Vec<_> = errors.collect();
-        if let (Some(last), Some(text)) = (errors.last_mut(), &row.history().error) {
-            last.message = failure::message(text);
-        }
-        errors
-    }
-
-    /// The most bytes that the task takes in an answer; only a `full` one has payload and result.
-    pub(crate) fn response_bytes(&self, row: &TaskRow, full: bool) -> u64 {
-        let errors = self.tables.errors.get(&row.seq).map_or(0, |found| {
-            let last = row.history().error.as_ref();
-            found.bytes() + last.map_or(0, |text| text.len() as u64)
-        });
-        let details = self.details(row.seq).map_or(0, |found| found.bytes());
-        row.response_bytes(full) + errors + details
-    }
-
-    /// Returns a task without its payload, which is no part of the state.
+    /// Returns a task without its payload, which is stored outside the state.
     pub(crate) fn view(&self, row: &TaskRow, with_result: bool) -> TaskView {
         let (namespace, queue) = self
             .queue_names(row.queue)
             .expect("a queue outlives its tasks");
         let (seq, history) = (row.seq, row.history());
-        // Failed attempts are counted; one that runs or has succeeded is the last.
+        // Attempts are the failures, plus the running or successful one.
         let has_last = matches!(row.state(), TaskState::Running | TaskState::Completed);
         let mut task = v1::Task {
             namespace: namespace.as_str().to_owned(),
@@ -66,7 +41,7 @@ impl State {
             errors: self.errors(row),
             ..v1::Task::default()
         };
-        // Below feature level 3 members cannot pass these on, and every member has to give the same answer.
+        // Below feature level 3 these fields cannot be forwarded, and every member must give the same response.
         if self.feature_level() >= 3 {
             let (waits_for, until_ms) = self.waits_for(row);
             (task.waits_for, task.waits_until_ms) = (waits_for.into(), until_ms.0);
@@ -93,36 +68,61 @@ impl State {
         }
     }
 
-    /// Returns why no worker has the task, and the wall time until which that lasts at least, if it is known.
+    /// An upper bound on the task's size in a response. Only a `full` response includes the payload and result.
+    pub(crate) fn response_bytes(&self, row: &TaskRow, full: bool) -> u64 {
+        let errors = self.tables.errors.get(&row.seq).map_or(0, |found| {
+            let last = row.history().error.as_ref();
+            found.bytes() + last.map_or(0, |text| text.len() as u64)
+        });
+        let details = self.details(row.seq).map_or(0, |found| found.bytes());
+        row.response_bytes(full) + errors + details
+    }
+
+    pub(crate) fn errors(&self, row: &TaskRow) -> Vec<v1::TaskError> {
+        let Some(found) = self.tables.errors.get(&row.seq) else {
+            return Vec::new();
+        };
+        let errors = found.errors.iter().map(|error| v1::TaskError {
+            failed_ms: error.failed_ms.0,
+            message: failure::message(&error.text),
+        });
+        let mut errors: Vec<_> = errors.collect();
+        if let (Some(last), Some(text)) = (errors.last_mut(), &row.history().error) {
+            last.message = failure::message(text);
+        }
+        errors
+    }
+
+    /// Returns why the task is not running, and the earliest wall time at which that can change, if known.
     fn waits_for(&self, row: &TaskRow) -> (Wait, WallTime) {
         let meta = &self.tables.meta;
         match row.history().phase {
             Phase::Scheduled => (Wait::Time, row.not_before_ms),
             Phase::Retryable { due_ms } => (Wait::Retry, due_ms),
-            Phase::RetryableLater { until_ms } => (Wait::Retry, meta.wall_time_at(until_ms)),
+            Phase::Backoff { until_ms } => (Wait::Retry, meta.wall_time_at(until_ms)),
             Phase::Pending => (Wait::Children, WallTime::NONE),
             Phase::Available
             | Phase::AvailableAgain { .. }
-            | Phase::AvailableInLine { .. }
-            | Phase::AvailableOverdue => self.waits_in_line(row),
+            | Phase::Requeued { .. }
+            | Phase::AvailableOverdue => self.available_wait_reason(row),
             Phase::Running(_)
             | Phase::RunningFor(..)
             | Phase::Completed(_)
             | Phase::Discarded { .. }
             | Phase::DiscardedWithPayload { .. }
             | Phase::Cancelled { .. }
-            | Phase::CancelledForAnother { .. } => (Wait::Unspecified, WallTime::NONE),
+            | Phase::Replaced { .. } => (Wait::Unspecified, WallTime::NONE),
         }
     }
 
-    fn waits_in_line(&self, row: &TaskRow) -> (Wait, WallTime) {
+    fn available_wait_reason(&self, row: &TaskRow) -> (Wait, WallTime) {
         let queue = &self.index.queues[row.queue];
-        if queue.rules.paused {
+        if queue.settings.paused {
             return (Wait::Pause, WallTime::NONE);
         }
-        if self.may_start(row.queue) == 0 {
-            let starts_again = self.starts_again_at(row.queue);
-            return match starts_again {
+        if self.start_capacity(row.queue) == 0 {
+            let rate_limited = self.rate_limited_until(row.queue);
+            return match rate_limited {
                 Some(at_ms) => (Wait::Rate, self.tables.meta.wall_time_at(at_ms)),
                 None => (Wait::QueueLimit, WallTime::NONE),
             };
@@ -130,7 +130,7 @@ impl State {
         let group = self
             .group(row.seq)
             .and_then(|group| queue.groups.get(group));
-        if group.is_some_and(|group| group.running >= queue.rules.group_running_max) {
+        if group.is_some_and(|group| group.running >= queue.settings.group_running_max) {
             return (Wait::GroupLimit, WallTime::NONE);
         }
         let first = queue.dispatch_order(&self.tables.tasks, u64::MAX).next();

@@ -1,4 +1,4 @@
-//! Reads tasks, and sums of the state.
+//! Gets and lists tasks, and reports totals.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,19 +7,19 @@ use crate::model::{Name, Seq, TaskId, TaskView};
 use crate::store::State;
 use limits::{ANSWER_BYTES_MAX, LIST_SCAN_ROWS_MAX, PAGE_SIZE_MAX};
 
-/// A row of a snapshot beside payload, result and error.
-const ROW_BYTES_ABOUT: u64 = 512;
+/// The snapshot size of a row, excluding its payload, result and error.
+const ROW_BYTES_ESTIMATE: u64 = 512;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct TaskPage<T = TaskView> {
     pub tasks: Vec<T>,
-    /// Where the next page starts; 0 at the end. A page may be short, even empty, before the end.
+    /// The cursor for the next page, or 0 on the last page. Earlier pages may be short or even empty.
     pub next_after_seq: u64,
     pub revision: u64,
 }
 
 impl<T> TaskPage<T> {
-    /// The same page with its tasks in another form.
+    /// Converts each task.
     pub fn with<U>(self, task: impl FnMut(T) -> U) -> TaskPage<U> {
         TaskPage {
             tasks: self.tasks.into_iter().map(task).collect(),
@@ -30,54 +30,15 @@ impl<T> TaskPage<T> {
 }
 
 impl State {
-    /// About what a snapshot of this takes, rather more.
-    pub fn estimated_snapshot_bytes(&self) -> u64 {
-        let rows = self.task_rows() + self.record_rows();
-        self.index.payload_bytes
-            + self.index.kept_bytes
-            + self.tables.errors.bytes()
-            + self.tables.details.bytes()
-            + self.record_bytes()
-            + self.record_index.tombstone_bytes
-            + self.record_index.remembered.bytes()
-            + rows * ROW_BYTES_ABOUT
-    }
-
-    pub fn task_rows(&self) -> u64 {
-        self.tables.tasks.len() as u64
-    }
-
-    /// How many tasks of the queue a claim could get now.
-    pub fn available(&self, namespace: &Name, queue: &Name) -> u64 {
-        self.queue_id(namespace, queue).map_or(0, |id| {
-            let startable = self.index.queues[id].startable();
-            startable.min(self.may_start(id))
-        })
-    }
-
-    /// How many tasks of the queue are not finished.
-    pub fn unfinished(&self, namespace: &Name, queue: &Name) -> u64 {
-        let id = self.queue_id(namespace, queue);
-        id.map_or(0, |id| self.index.queues[id].unfinished())
-    }
-
-    /// Whether tasks still run under this claim id: its retry gets them back.
-    pub fn holds_claim(&self, namespace: &Name, claim_id: &str) -> bool {
-        self.index
-            .namespace(namespace)
-            .is_some_and(|namespace| !self.index.claimed(namespace, claim_id).is_empty())
-    }
-
     pub fn get(&self, namespace: &Name, id: &TaskId) -> Option<TaskView> {
         Some(self.view(self.task(namespace, id)?, true))
     }
 
-    /// Returns the task with this number as it is now.
     pub fn get_by_seq(&self, seq: u64) -> Option<TaskView> {
         Some(self.view(self.tables.tasks.get(Seq(seq))?, true))
     }
 
-    /// Returns the selected tasks of a queue by `seq`. Only a `full` page has results, and leaves room for payloads.
+    /// Lists the selected tasks of a queue by `seq`. Only a `full` page includes results and leaves space for payloads.
     pub fn list(
         &self,
         (namespace, queue): (&Name, &Name),
@@ -98,13 +59,13 @@ impl State {
         let mut last = after_seq;
         let mut bytes = 0;
         let rows = self.index.queues[id].tasks.after(after_seq);
-        for (looked_at, seq) in rows.enumerate() {
-            if page.tasks.len() == size || looked_at == LIST_SCAN_ROWS_MAX {
+        for (scanned, seq) in rows.enumerate() {
+            if page.tasks.len() == size || scanned == LIST_SCAN_ROWS_MAX {
                 page.next_after_seq = last;
                 return page;
             }
             if let Some(row) = self.tables.tasks.get(seq)
-                && selection.takes(row, self)
+                && selection.matches(row, self)
             {
                 bytes += self.response_bytes(row, full);
                 if bytes > ANSWER_BYTES_MAX as u64 && !page.tasks.is_empty() {
@@ -116,5 +77,42 @@ impl State {
             last = seq.0;
         }
         page
+    }
+
+    /// How many of the queue's tasks could be claimed now.
+    pub fn available(&self, namespace: &Name, queue: &Name) -> u64 {
+        self.queue_id(namespace, queue).map_or(0, |id| {
+            let startable = self.index.queues[id].startable();
+            startable.min(self.start_capacity(id))
+        })
+    }
+
+    pub fn unfinished(&self, namespace: &Name, queue: &Name) -> u64 {
+        let id = self.queue_id(namespace, queue);
+        id.map_or(0, |id| self.index.queues[id].unfinished())
+    }
+
+    /// Whether tasks are still running under this claim id, so that a retry would get them.
+    pub fn holds_claim(&self, namespace: &Name, claim_id: &str) -> bool {
+        self.index
+            .namespace(namespace)
+            .is_some_and(|namespace| !self.index.claimed(namespace, claim_id).is_empty())
+    }
+
+    pub fn task_rows(&self) -> u64 {
+        self.tables.tasks.len() as u64
+    }
+
+    /// Errs on the high side.
+    pub fn estimated_snapshot_bytes(&self) -> u64 {
+        let rows = self.task_rows() + self.record_rows();
+        self.index.payload_bytes
+            + self.index.result_bytes
+            + self.tables.errors.bytes()
+            + self.tables.details.bytes()
+            + self.record_bytes()
+            + self.record_index.tombstone_bytes
+            + self.record_index.recent_writes.bytes()
+            + rows * ROW_BYTES_ESTIMATE
     }
 }

@@ -1,4 +1,4 @@
-//! The tasks of a queue that a claim can get, in `Order`.
+//! The available tasks of a queue or group, in `DispatchOrder`.
 
 use std::collections::BTreeSet;
 use std::iter;
@@ -7,19 +7,74 @@ use super::seq_set::SeqSet;
 use crate::format::TaskTable;
 use crate::model::{Direction, DispatchOrder, Phase, Seq, TaskRow, WallTime};
 
-/// The bits of a task's number. The priority state_now above them, so that one set holds all priorities: there may be
-/// millions of groups, and each has such a set.
+/// The priority is stored above these bits of `seq`, so that one set holds all priorities. There may be millions of
+/// groups, each with its own set.
 const SEQ_BITS: u32 = 56;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct AvailableTasks {
-    /// The tasks that are available since their creation, by `position`. The one created first has the lowest
-    /// number.
-    at_once: SeqSet,
-    /// All others, with a `not_before` or returned.
-    timed: BTreeSet<DispatchOrder>,
-    /// The wall time since which each of those others is available, and its number.
-    timed_since: BTreeSet<(WallTime, Seq)>,
+    /// Tasks that have been available since their creation, by `position`.
+    immediate: SeqSet,
+    /// All other tasks: those with a `not_before`, and those that became available again.
+    delayed: BTreeSet<DispatchOrder>,
+    /// The delayed tasks, by the time at which they became available.
+    delayed_since: BTreeSet<(WallTime, Seq)>,
+}
+
+impl AvailableTasks {
+    pub fn track(&mut self, direction: Direction, row: &TaskRow) {
+        if !is_available_since_creation(row) {
+            direction.entry(&mut self.delayed, row.order());
+            let since = (row.available_since_ms(), row.seq);
+            direction.entry(&mut self.delayed_since, since);
+            return;
+        }
+        let key = position(row.priority, row.seq);
+        self.immediate.track(direction, key);
+    }
+
+    /// The first immediate task whose priority value is at least `priority`.
+    fn first_immediate(&self, priority: u8) -> Option<(u8, Seq)> {
+        let key = self.immediate.from(position(priority, Seq::MIN)).next()?;
+        Some(((key >> SEQ_BITS) as u8, seq_at(key)))
+    }
+
+    pub fn first_priority(&self) -> Option<u8> {
+        let immediate = self.first_immediate(0).map(|(priority, _)| priority);
+        let delayed = self.delayed.first().map(|order| order.priority);
+        immediate.into_iter().chain(delayed).min()
+    }
+
+    pub fn iter<'a>(&'a self, rows: &'a TaskTable) -> impl Iterator<Item = &'a TaskRow> {
+        let row = |seq: Seq| rows.get(seq).map(|row| &**row);
+        let immediate = self.immediate.from(0).map(seq_at);
+        let mut immediate = immediate.filter_map(row).peekable();
+        let delayed = self.delayed.iter().map(|order| order.seq);
+        let mut delayed = delayed.filter_map(row).peekable();
+        iter::from_fn(move || match (immediate.peek(), delayed.peek()) {
+            (Some(one), Some(other)) if other.order() < one.order() => delayed.next(),
+            (Some(_), _) => immediate.next(),
+            (None, _) => delayed.next(),
+        })
+    }
+
+    /// Checks only the first task of each priority.
+    pub fn oldest_since_ms(&self, rows: &TaskTable) -> Option<WallTime> {
+        let next = |(priority, _): &(u8, Seq)| self.first_immediate(priority.checked_add(1)?);
+        let firsts = iter::successors(self.first_immediate(0), next);
+        let immediate = firsts.filter_map(|(_, seq)| Some(rows.get(seq)?.created_ms));
+        let delayed = self.delayed_since.first().map(|(since_ms, _)| *since_ms);
+        immediate.chain(delayed).min()
+    }
+}
+
+/// If so, the task's `seq` orders it by age.
+pub(crate) fn is_available_since_creation(row: &TaskRow) -> bool {
+    match row.history().phase {
+        Phase::AvailableAgain { .. } | Phase::Requeued { .. } => false,
+        Phase::AvailableOverdue => true,
+        _ => row.not_before_ms == WallTime::NONE,
+    }
 }
 
 fn position(priority: u8, seq: Seq) -> u64 {
@@ -28,60 +83,4 @@ fn position(priority: u8, seq: Seq) -> u64 {
 
 fn seq_at(position: u64) -> Seq {
     Seq(position & ((1 << SEQ_BITS) - 1))
-}
-
-/// Whether the task is available since its creation, so that its number tells its age.
-pub(crate) fn is_available_since_creation(row: &TaskRow) -> bool {
-    match row.history().phase {
-        Phase::AvailableAgain { .. } | Phase::AvailableInLine { .. } => false,
-        Phase::AvailableOverdue => true,
-        _ => row.not_before_ms == WallTime::NONE,
-    }
-}
-
-impl AvailableTasks {
-    pub fn track(&mut self, direction: Direction, row: &TaskRow) {
-        if !is_available_since_creation(row) {
-            direction.entry(&mut self.timed, row.order());
-            let since = (row.available_since_ms(), row.seq);
-            direction.entry(&mut self.timed_since, since);
-            return;
-        }
-        let place = position(row.priority, row.seq);
-        self.at_once.track(direction, place);
-    }
-
-    /// The first of the tasks that are available since their creation and have at least this priority.
-    fn first_at_once(&self, priority: u8) -> Option<(u8, Seq)> {
-        let place = self.at_once.from(position(priority, Seq::MIN)).next()?;
-        Some(((place >> SEQ_BITS) as u8, seq_at(place)))
-    }
-
-    pub fn first_priority(&self) -> Option<u8> {
-        let at_once = self.first_at_once(0).map(|(priority, _)| priority);
-        let timed = self.timed.first().map(|order| order.priority);
-        at_once.into_iter().chain(timed).min()
-    }
-
-    pub fn iter<'a>(&'a self, rows: &'a TaskTable) -> impl Iterator<Item = &'a TaskRow> {
-        let row = |seq: Seq| rows.get(seq).map(|row| &**row);
-        let at_once = self.at_once.from(0).map(seq_at);
-        let mut at_once = at_once.filter_map(row).peekable();
-        let timed = self.timed.iter().map(|order| order.seq);
-        let mut timed = timed.filter_map(row).peekable();
-        iter::from_fn(move || match (at_once.peek(), timed.peek()) {
-            (Some(one), Some(other)) if other.order() < one.order() => timed.next(),
-            (Some(_), _) => at_once.next(),
-            (None, _) => timed.next(),
-        })
-    }
-
-    /// The first of each priority that has one, so a handful of look-ups.
-    pub fn oldest_since_ms(&self, rows: &TaskTable) -> Option<WallTime> {
-        let next = |(priority, _): &(u8, Seq)| self.first_at_once(priority.checked_add(1)?);
-        let firsts = iter::successors(self.first_at_once(0), next);
-        let at_once = firsts.filter_map(|(_, seq)| Some(rows.get(seq)?.created_ms));
-        let timed = self.timed_since.first().map(|(since_ms, _)| *since_ms);
-        at_once.chain(timed).min()
-    }
 }

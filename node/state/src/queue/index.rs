@@ -12,31 +12,29 @@ use crate::model::{
     DelayTime, NamespaceId, QueueId, QueueSettings, Seq, TaskState, TaskTexts, WallTime,
 };
 
-/// Texts of new tasks that a queue shares with the tasks before.
+/// How many recent (kind, content type) pairs a queue interns.
 const TEXTS_SHARED_MAX: usize = 8;
 
-/// The namespace of a number that no queue has.
+/// Marks the placeholder of an unused queue id.
 const NO_NAMESPACE: NamespaceId = NamespaceId::MAX;
 
-/// Rebuilt from the rows; neither hashed nor persisted.
 pub(crate) struct QueueIndex {
     pub namespace: NamespaceId,
-    /// The rules of the queue, with defaults.
-    pub rules: Arc<QueueSettings>,
+    pub settings: Arc<QueueSettings>,
     /// Tasks without a group.
     pub available: AvailableTasks,
     pub groups: Groups,
-    /// When the queue may start more tasks, if its rate allows none before.
-    pub starts_again_ms: Option<DelayTime>,
-    /// Every row of the queue by `seq`.
+    /// When a rate-limited queue may start a task again.
+    pub rate_limited_until_ms: Option<DelayTime>,
+    /// All of the queue's tasks.
     pub tasks: SeqSet,
-    /// Finished tasks by their end, and until when the first of them is kept.
+    /// Finished tasks by finish time, and when the retention of the first one ends.
     pub finished: BTreeSet<(WallTime, Seq)>,
-    pub kept_until: Option<(WallTime, Seq)>,
+    pub retained_until: Option<(WallTime, Seq)>,
     pub counts: [u64; TaskState::COUNT],
     pub payload_bytes: u64,
     pub unfinished_bytes: u64,
-    /// The kinds and content types of the last creates: most tasks of a queue share a few.
+    /// The kinds and content types of recent creates. Most tasks of a queue share a few.
     pub texts: Vec<Arc<TaskTexts>>,
 }
 
@@ -55,17 +53,17 @@ impl ops::IndexMut<QueueId> for Vec<QueueIndex> {
 }
 
 impl QueueIndex {
-    /// The empty index of a number that no queue has.
-    pub fn none(rules: Arc<QueueSettings>) -> QueueIndex {
+    /// The placeholder for an unused queue id.
+    pub fn none(settings: Arc<QueueSettings>) -> QueueIndex {
         QueueIndex {
             namespace: NO_NAMESPACE,
-            rules,
+            settings,
             available: AvailableTasks::default(),
             groups: Groups::default(),
-            starts_again_ms: None,
+            rate_limited_until_ms: None,
             tasks: SeqSet::default(),
             finished: BTreeSet::new(),
-            kept_until: None,
+            retained_until: None,
             counts: [0; TaskState::COUNT],
             payload_bytes: 0,
             unfinished_bytes: 0,
@@ -77,22 +75,23 @@ impl QueueIndex {
         self.namespace == NO_NAMESPACE
     }
 
-    /// Age of the task that a worker could have had for longest; 0 when nothing is available.
+    /// The age of the oldest available task, or 0 if there is none.
     pub fn oldest_available_ms(&self, rows: &TaskTable, now_ms: u64) -> u64 {
-        let single = self.available.oldest_since_ms(rows);
-        let since = single.into_iter().chain(self.groups.oldest_since_ms(rows));
+        let ungrouped = self.available.oldest_since_ms(rows);
+        let since = ungrouped
+            .into_iter()
+            .chain(self.groups.oldest_since_ms(rows));
         since
             .min()
             .map_or(0, |since| WallTime(now_ms).since(since).max(1))
     }
 
-    /// How many available tasks a claim could get now, if the queue may start any number.
+    /// How many tasks could be claimed now, ignoring the queue-wide limits.
     pub fn startable(&self) -> u64 {
-        let single = self.counts[TaskState::Available as usize] - self.groups.waiting();
-        single + self.groups.startable()
+        let ungrouped = self.counts[TaskState::Available as usize] - self.groups.waiting();
+        ungrouped + self.groups.startable()
     }
 
-    /// How many tasks still need work.
     pub fn unfinished(&self) -> u64 {
         use TaskState::*;
         let states = [Scheduled, Available, Running, Retryable, Pending];
@@ -100,15 +99,15 @@ impl QueueIndex {
     }
 }
 
-/// These texts as one of the last used ones, else as a copy that becomes one.
+/// Returns a shared copy of these texts, adding one to `last` if necessary.
 pub(crate) fn intern_texts(
     last: &mut Vec<Arc<TaskTexts>>,
     kind: &str,
     content_type: &str,
 ) -> Arc<TaskTexts> {
-    let is_it =
+    let matches =
         |texts: &&Arc<TaskTexts>| *texts.kind == *kind && *texts.content_type == *content_type;
-    if let Some(texts) = last.iter().find(is_it) {
+    if let Some(texts) = last.iter().find(matches) {
         return texts.clone();
     }
     let texts = Arc::new(TaskTexts {

@@ -1,4 +1,4 @@
-//! What is derived for each queue, to decide which task a claim gets next. Rebuilt from the rows on load.
+//! Per-queue indexes that decide which task a claim gets next. They are rebuilt from the rows on load.
 
 mod available;
 mod dispatch;

@@ -1,4 +1,4 @@
-//! A set of task numbers: next to nothing where they follow each other, as the tasks of a queue mostly do.
+//! A sparse bitmap of sequence numbers. It is compact for consecutive numbers, which a queue's tasks mostly have.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -8,7 +8,7 @@ use crate::model::{Direction, Seq};
 
 const BITS: u64 = u64::BITS as u64;
 
-/// A bit for each number, in words by number / 64; no word is empty.
+/// Words keyed by `seq / 64`. No word is zero.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct SeqSet(BTreeMap<u64, u64>);
 
@@ -37,12 +37,12 @@ impl SeqSet {
         self.0.is_empty()
     }
 
-    /// Returns the tasks behind one whose number a caller has named, in ascending order.
+    /// The tasks after `seq`, in ascending order.
     pub fn after(&self, seq: u64) -> impl Iterator<Item = Seq> + '_ {
         self.from(seq.saturating_add(1)).map(Seq)
     }
 
-    /// Returns the numbers from `first` on, in ascending order.
+    /// The numbers from `first` on, in ascending order.
     pub fn from(&self, first: u64) -> impl Iterator<Item = u64> + '_ {
         let below_first = (1 << (first % BITS)) - 1;
         self.0.range(first / BITS..).flat_map(move |(at, word)| {

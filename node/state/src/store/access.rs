@@ -6,7 +6,7 @@ use super::state::State;
 use crate::model::{AccessRow, Caller, Denial, Permission, Scope};
 
 impl State {
-    /// The rules of the store. Without them everybody may do everything.
+    /// `None` disables authorization.
     pub fn access(&self) -> Option<&Arc<AccessRow>> {
         self.tables.access.as_ref()
     }
@@ -23,28 +23,28 @@ impl State {
         }
     }
 
-    /// Forgets who may do what, for a store that begins with a backup: nobody may do anything until somebody sets
-    /// rules again. An open store stays open.
+    /// For a store restored from a backup: denies all access until new rules are set. If authorization was disabled, it
+    /// stays disabled.
     pub fn reset_access(&mut self) {
         if self.tables.access.is_some() {
             self.deny_all();
         }
     }
 
-    /// Lets nobody do anything until somebody sets rules.
+    /// Denies all access until new rules are set.
     pub fn deny_all(&mut self) {
         self.tables.access = Some(Arc::default());
     }
 
-    /// Returns the denial if the store has rules, and none of them gives the caller this right.
+    /// Always passes if authorization is disabled.
     pub(crate) fn check_permission(
         &self,
         caller: &Caller,
-        right: Permission,
+        permission: Permission,
         scope: Scope,
     ) -> Result<(), Box<Denial>> {
         match self.access() {
-            Some(row) => row.access.check(caller, right, scope),
+            Some(row) => row.access.check(caller, permission, scope),
             None => Ok(()),
         }
     }

@@ -4,30 +4,48 @@ use super::state::State;
 use crate::legacy::legacy_limit_rejection;
 use crate::model::{LimitKind, Name, RecordRow, Rejection};
 
-/// The room that new tasks take together.
+/// The capacity that new tasks need together.
 #[derive(Debug, Default)]
 pub struct Footprint {
     pub tasks: u64,
     pub payload_bytes: u64,
-    /// Queues that come into being.
+    /// The number of queues to create.
     pub queues: usize,
 }
 
 impl State {
-    pub(crate) fn at_limit(&self, limit: LimitKind, most: u64) -> Rejection {
-        match self.feature_level() {
-            ..5 => legacy_limit_rejection(limit, most),
-            5.. => Rejection::AtLimit { limit, most },
+    pub(crate) fn check_capacity(
+        &self,
+        namespace: &Name,
+        footprint: &Footprint,
+    ) -> Result<(), Rejection> {
+        let limits = &self.limits;
+        let full = |limit, max| Err(self.at_limit(limit, max));
+        if self.tables.tasks.len() as u64 + footprint.tasks > limits.task_rows_max {
+            return full(LimitKind::Tasks, limits.task_rows_max);
         }
+        if self.unfinished_payload_bytes() + footprint.payload_bytes > limits.payloads_bytes_max {
+            return full(LimitKind::PayloadBytes, limits.payloads_bytes_max);
+        }
+        if self.index.result_bytes >= limits.results_bytes_max {
+            return full(LimitKind::ResultBytes, limits.results_bytes_max);
+        }
+        if footprint.queues == 0 {
+            return Ok(());
+        }
+        if self.tables.queues.len() + footprint.queues > limits.queues_max {
+            return full(LimitKind::Queues, limits.queues_max as u64);
+        }
+        self.check_namespace_capacity(namespace)
     }
 
-    /// Whether these rows of different keys fit in together, each in place of the key's row so far.
+    /// Checks that these rows fit together, each replacing the current row of its key. The keys must be distinct.
     pub(crate) fn check_record_capacity(
         &self,
         namespace: &Name,
         rows: &[&RecordRow],
     ) -> Result<(), Rejection> {
-        let records = &self.tables.records.kept;
+        let records = &self.tables.records.live;
         let before = (records.len() as u64, self.record_index.bytes);
         let (mut count, mut bytes) = before;
         for row in rows {
@@ -38,12 +56,12 @@ impl State {
                 (count, bytes) = (count + 1, bytes + row.bytes());
             }
         }
-        let bounds = &self.bounds;
-        if count > bounds.records_max.max(before.0) {
-            return Err(self.at_limit(LimitKind::Records, bounds.records_max));
+        let limits = &self.limits;
+        if count > limits.records_max.max(before.0) {
+            return Err(self.at_limit(LimitKind::Records, limits.records_max));
         }
-        if bytes > bounds.records_bytes_max.max(before.1) {
-            return Err(self.at_limit(LimitKind::RecordBytes, bounds.records_bytes_max));
+        if bytes > limits.records_bytes_max.max(before.1) {
+            return Err(self.at_limit(LimitKind::RecordBytes, limits.records_bytes_max));
         }
         match rows.is_empty() {
             true => Ok(()),
@@ -51,34 +69,16 @@ impl State {
         }
     }
 
-    pub(crate) fn check_capacity(
-        &self,
-        namespace: &Name,
-        room: &Footprint,
-    ) -> Result<(), Rejection> {
-        let bounds = &self.bounds;
-        let full = |limit, most| Err(self.at_limit(limit, most));
-        if self.tables.tasks.len() as u64 + room.tasks > bounds.task_rows_max {
-            return full(LimitKind::Tasks, bounds.task_rows_max);
+    pub(crate) fn at_limit(&self, limit: LimitKind, max: u64) -> Rejection {
+        match self.feature_level() {
+            ..5 => legacy_limit_rejection(limit, max),
+            5.. => Rejection::AtLimit { limit, max },
         }
-        if self.unfinished_payload_bytes() + room.payload_bytes > bounds.payloads_bytes_max {
-            return full(LimitKind::PayloadBytes, bounds.payloads_bytes_max);
-        }
-        if self.index.kept_bytes >= bounds.results_bytes_max {
-            return full(LimitKind::ResultBytes, bounds.results_bytes_max);
-        }
-        if room.queues == 0 {
-            return Ok(());
-        }
-        if self.tables.queues.len() + room.queues > bounds.queues_max {
-            return full(LimitKind::Queues, bounds.queues_max as u64);
-        }
-        self.check_namespace_capacity(namespace)
     }
 
-    /// Takes payloads from tasks that do not run any more, the oldest first, until there is room for this one.
+    /// Evicts the payloads of discarded and cancelled tasks, oldest first, until a new payload fits.
     pub(crate) fn evict_payloads(&mut self, payload_bytes: u64) {
-        while self.index.payload_bytes + payload_bytes > self.bounds.payloads_bytes_max
+        while self.index.payload_bytes + payload_bytes > self.limits.payloads_bytes_max
             && let Some((_, seq)) = self.index.ended_with_payload.first().copied()
         {
             self.update(seq, |row| {

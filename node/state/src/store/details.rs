@@ -5,32 +5,12 @@ use std::sync::Arc;
 use super::state::State;
 use crate::model::{DetailsRow, LeaseTime, LimitKind, Rejection, Seq};
 
-/// The end of an attempt that may take any time.
+/// The deadline of an attempt without a timeout.
 const NO_LIMIT: LeaseTime = LeaseTime(u64::MAX);
 
 impl State {
-    /// Adds the details of a task that was just created or loaded.
-    pub(crate) fn insert_details(&mut self, row: DetailsRow) {
-        let seq = row.seq;
-        self.set_details(row);
-        self.index_expiration(seq);
-    }
-
-    pub(crate) fn set_details(&mut self, row: DetailsRow) {
-        self.tables.details.set(row, &mut self.scratch);
-    }
-
     pub(crate) fn details(&self, seq: Seq) -> Option<&Arc<DetailsRow>> {
         self.tables.details.get(&seq)
-    }
-
-    /// Refuses the details of a new task if those of all tasks have reached their limit.
-    pub(crate) fn check_details_capacity(&self) -> Result<(), Rejection> {
-        let most = self.bounds.details_bytes_max;
-        match self.tables.details.bytes() < most {
-            true => Ok(()),
-            false => Err(self.at_limit(LimitKind::DetailsBytes, most)),
-        }
     }
 
     pub(crate) fn has_labels(&self, seq: Seq, labels: &[String]) -> bool {
@@ -44,8 +24,28 @@ impl State {
         labels.iter().all(has)
     }
 
-    /// Begins an attempt, and returns its `run_until_ms`.
-    pub(crate) fn begin_run(&mut self, seq: Seq) -> LeaseTime {
+    /// Fails if the details of all tasks have reached their size limit.
+    pub(crate) fn check_details_capacity(&self) -> Result<(), Rejection> {
+        let max = self.limits.details_bytes_max;
+        match self.tables.details.bytes() < max {
+            true => Ok(()),
+            false => Err(self.at_limit(LimitKind::DetailsBytes, max)),
+        }
+    }
+
+    /// Adds the details of a task that was just created or loaded.
+    pub(crate) fn insert_details(&mut self, row: DetailsRow) {
+        let seq = row.seq;
+        self.set_details(row);
+        self.index_expiration(seq);
+    }
+
+    pub(crate) fn set_details(&mut self, row: DetailsRow) {
+        self.tables.details.set(row, &mut self.scratch);
+    }
+
+    /// Starts the attempt's timeout, and returns its deadline.
+    pub(crate) fn start_attempt(&mut self, seq: Seq) -> LeaseTime {
         let Some(found) = self
             .details(seq)
             .filter(|found| found.details.run_ms_max > 0)
@@ -60,7 +60,7 @@ impl State {
         run_until_ms
     }
 
-    /// When the running attempt has to be over.
+    /// When the current attempt times out.
     pub(crate) fn run_until_ms(&self, seq: Seq) -> LeaseTime {
         match self.details(seq).map(|found| found.run_until_ms) {
             None | Some(LeaseTime::NONE) => NO_LIMIT,
@@ -68,7 +68,7 @@ impl State {
         }
     }
 
-    /// Keeps the progress that a worker reports. A store without room for it keeps the report before.
+    /// If the details limit is reached, the previous progress is kept.
     pub(crate) fn set_progress(&mut self, seq: Seq, progress: &str) {
         if progress.is_empty() || self.check_details_capacity().is_err() {
             return;

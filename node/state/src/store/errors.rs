@@ -4,11 +4,12 @@ use super::state::State;
 use crate::model::{AttemptError, ErrorsRow, Seq, WallTime};
 use limits::{EARLIER_ERROR_BYTES_MAX, ERRORS_MAX};
 
-/// The feature level from which on the store keeps more than the last error.
+/// The feature level from which more than the last error is kept.
 const ERROR_HISTORY_LEVEL: u32 = 4;
 
 impl State {
-    /// Notes that a task has failed at a wall time, or is completed. `before` is the error that its row had until then.
+    /// Updates the error history after a failure at `failed_ms`, or after a completion. `before` is the task's previous
+    /// error.
     pub(crate) fn record_outcome(
         &mut self,
         seq: Seq,
@@ -37,7 +38,7 @@ impl State {
         tables
             .errors
             .set(ErrorsRow { seq, errors }, &mut self.scratch);
-        while tables.errors.bytes() > self.bounds.errors_bytes_max
+        while tables.errors.bytes() > self.limits.errors_bytes_max
             && let Some(oldest) = tables.errors.get_min().map(|(seq, _)| *seq)
         {
             tables.errors.take(&oldest, &mut self.scratch);

@@ -46,7 +46,7 @@ impl State {
             return;
         };
         self.record_outcome(seq, earlier_error, Some(now.wall_time_ms));
-        // A waiting claim may have been sent for this task, and has to look again.
+        // A waiting claim may have been proposed for this task, and must check the queue again.
         self.index.ready_queues.insert(queue);
     }
 

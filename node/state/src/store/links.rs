@@ -8,36 +8,42 @@ use crate::model::{
     TaskState, Turn, TurnRow,
 };
 
-/// The other effects of the write that creates a task.
+/// What the other effects of a transaction do, as seen by one of its creates.
 #[derive(Default)]
 pub struct OtherEffects<'a> {
-    /// Tasks whose leases are used together with this create. They count as running, even if the lease has run out:
-    /// a task that is replaced loses its payload, and could not go on.
+    /// Tasks whose leases the transaction uses. They count as running even if the lease has expired, because a replaced
+    /// task loses its payload and could not continue.
     pub held: Vec<&'a TaskId>,
-    /// Tasks that are finished together with this create: they keep no unique key.
+    /// Tasks that the transaction finishes, which frees their unique keys.
     pub finished: Vec<&'a TaskId>,
-    /// Tasks that are created before this one.
+    /// Tasks that earlier effects create.
     pub created: Vec<&'a TaskId>,
 }
 
-/// Refuses a parent whose worker may have begun.
-pub(crate) fn check_may_wait(revision: u64, parent: &TaskRow) -> Result<(), Rejection> {
-    // A task that this very command has created has not been seen by a worker.
-    let is_new = parent.revision == revision && parent.history().token == 0;
-    let may_wait = match parent.state() {
-        TaskState::Pending => true,
-        TaskState::Available | TaskState::Scheduled => is_new,
-        _ => false,
-    };
-    let id = &parent.id;
-    match may_wait {
-        true => Ok(()),
-        false => Err(Rejection::ParentStarted { id: id.clone() }),
-    }
-}
-
 impl State {
-    /// Gives a new task its links, if it has any.
+    pub(crate) fn group(&self, seq: Seq) -> Option<&Arc<str>> {
+        self.tables.links.get(&seq)?.group.as_ref()
+    }
+
+    pub(crate) fn has_links<'a>(
+        &self,
+        row: &TaskRow,
+        links: &Links,
+        find: impl Fn(&TaskId) -> Option<&'a TaskRow>,
+    ) -> bool {
+        let found = self.tables.links.get(&row.seq);
+        let group = found.and_then(|found| found.group.as_deref());
+        let parent = found.and_then(|found| found.parent);
+        let is_same_parent = match (&links.parent, parent) {
+            // The parent may have been deleted since.
+            (Some(id), Some(seq)) => find(id).is_none_or(|parent| parent.seq == seq),
+            (None, None) => true,
+            _ => false,
+        };
+        group.unwrap_or_default() == &*links.group && is_same_parent
+    }
+
+    /// Stores a new task's group and parent, if it has any.
     pub(crate) fn link(&mut self, seq: Seq, links: Links) {
         if links == Links::default() {
             return;
@@ -60,29 +66,7 @@ impl State {
         }
     }
 
-    pub(crate) fn has_links<'a>(
-        &self,
-        row: &TaskRow,
-        links: &Links,
-        find: impl Fn(&TaskId) -> Option<&'a TaskRow>,
-    ) -> bool {
-        let found = self.tables.links.get(&row.seq);
-        let group = found.and_then(|found| found.group.as_deref());
-        let parent = found.and_then(|found| found.parent);
-        let is_same_parent = match (&links.parent, parent) {
-            // The parent may have been deleted since.
-            (Some(id), Some(seq)) => find(id).is_none_or(|parent| parent.seq == seq),
-            (None, None) => true,
-            _ => false,
-        };
-        group.unwrap_or_default() == &*links.group && is_same_parent
-    }
-
-    pub(crate) fn group(&self, seq: Seq) -> Option<&Arc<str>> {
-        self.tables.links.get(&seq)?.group.as_ref()
-    }
-
-    /// Gives a task that is there already its links.
+    /// Stores the links of an existing task.
     pub(crate) fn set_links(&mut self, mut row: LinksRow) {
         let seq = row.seq;
         let before = self.group(seq).cloned();
@@ -97,14 +81,13 @@ impl State {
         self.retain_result(seq);
     }
 
-    /// Keeps the turn of the task's group, and tells the task that waits for this one of its end. `end` is the state in
-    /// which the task has just ended.
+    /// Updates the task's group and, if the task has just finished in state `end`, its parent.
     pub(crate) fn update_links(&mut self, seq: Seq, end: Option<TaskState>) {
         let Some(links) = self.tables.links.get(&seq).cloned() else {
             return;
         };
         if let (Some(group), Some(task)) = (&links.group, self.tables.tasks.get(seq)) {
-            self.keep_turn(task.queue, group);
+            self.update_turn(task.queue, group);
         }
         if let (Some(end), Some(parent), false) = (end, links.parent, links.has_counted) {
             self.set_links(LinksRow {
@@ -115,7 +98,7 @@ impl State {
         }
     }
 
-    /// The task has just gone.
+    /// Cleans up after a task that was just deleted.
     pub(crate) fn delete_links(&mut self, task: &TaskRow) {
         let scratch = &mut self.scratch;
         if self.tables.parents.take(&task.seq, scratch).is_some() {
@@ -128,30 +111,30 @@ impl State {
             self.index.results.remove(&(parent, task.seq));
         }
         if let Some(group) = &links.group {
-            self.keep_turn(task.queue, group);
+            self.update_turn(task.queue, group);
         }
         if let (Some(parent), false) = (links.parent, links.has_counted) {
             self.end_child(parent, true);
         }
     }
 
-    /// A group has a turn for as long as it has an unfinished task.
-    fn keep_turn(&mut self, queue: QueueId, group: &Arc<str>) {
+    /// A group has a turn for as long as it has unfinished tasks.
+    fn update_turn(&mut self, queue: QueueId, group: &Arc<str>) {
         let groups = &self.index.queues[queue].groups;
-        let is_there = groups.get(group).is_some_and(|group| group.unfinished > 0);
+        let is_active = groups.get(group).is_some_and(|group| group.unfinished > 0);
         let key = (queue, group.clone());
-        match (is_there, self.tables.turns.contains_key(&key)) {
+        match (is_active, self.tables.turns.contains_key(&key)) {
             (true, false) => self.set_turn(TurnRow {
                 queue,
                 group: group.clone(),
                 turn: Turn {
                     revision: self.revision(),
-                    place: 0,
+                    position: 0,
                 },
             }),
             (false, true) => {
                 self.tables.turns.take(&key, &mut self.scratch);
-                self.index.queues[queue].groups.forget(group);
+                self.index.queues[queue].groups.remove(group);
             }
             _ => {}
         }
@@ -159,30 +142,12 @@ impl State {
 
     pub(crate) fn set_turn(&mut self, row: TurnRow) {
         let index = &mut self.index.queues[row.queue];
-        let rule = index.rules.group_settings();
-        index.groups.set_turn(&row.group, row.turn, rule);
+        let settings = index.settings.group_settings();
+        index.groups.set_turn(&row.group, row.turn, settings);
         self.tables.turns.set(row, &mut self.scratch);
     }
 
-    /// From feature level 4 on, a child that is run again counts again. Its parent waits for it, unless that has started.
-    pub(crate) fn recount_child(&mut self, seq: Seq) {
-        let Some(links) = self.tables.links.get(&seq).cloned() else {
-            return;
-        };
-        let counts_again = links.has_counted && self.feature_level() >= 4;
-        let Some(parent) = links.parent.filter(|_| counts_again) else {
-            return;
-        };
-        if self.tables.tasks.get(parent).is_some() {
-            self.set_links(LinksRow {
-                has_counted: false,
-                ..LinksRow::clone(&links)
-            });
-            self.add_child(parent, true);
-        }
-    }
-
-    /// `had_failed`: the child has counted as a failed one.
+    /// `had_failed` is set if the child was counted as failed before.
     fn add_child(&mut self, parent: Seq, had_failed: bool) {
         let row = self.tables.parents.get(&parent).map(|row| **row);
         let row = row.unwrap_or(ParentRow {
@@ -195,9 +160,9 @@ impl State {
             failed: row.failed.saturating_sub(u32::from(had_failed)),
             ..row
         });
-        // The create of the child may have replaced its parent, which then has no payload left to run with.
+        // The child may have replaced its parent, which then has no payload and cannot run.
         let task = self.tables.tasks.get(parent);
-        if row.children == 0 && task.is_some_and(can_begin_to_wait) {
+        if row.children == 0 && task.is_some_and(can_become_pending) {
             self.update(parent, |row| row.enter(Phase::Pending));
         }
     }
@@ -223,7 +188,26 @@ impl State {
         }
     }
 
-    /// From feature level 5 on, a child that was given up and completed after all has not failed.
+    /// From feature level 4 on, a retried child counts as unfinished again. Its parent waits for it, unless the parent
+    /// has already started.
+    pub(crate) fn recount_child(&mut self, seq: Seq) {
+        let Some(links) = self.tables.links.get(&seq).cloned() else {
+            return;
+        };
+        let counts_again = links.has_counted && self.feature_level() >= 4;
+        let Some(parent) = links.parent.filter(|_| counts_again) else {
+            return;
+        };
+        if self.tables.tasks.get(parent).is_some() {
+            self.set_links(LinksRow {
+                has_counted: false,
+                ..LinksRow::clone(&links)
+            });
+            self.add_child(parent, true);
+        }
+    }
+
+    /// From feature level 5 on, a discarded child that completes late no longer counts as failed.
     pub(crate) fn uncount_failed_child(&mut self, seq: Seq) {
         let links = self.tables.links.get(&seq);
         let parent = links.and_then(|links| self.tables.parents.get(&links.parent?));
@@ -240,11 +224,27 @@ impl State {
     }
 }
 
+/// Rejects a parent that a worker may already have started.
+pub(crate) fn check_accepts_children(revision: u64, parent: &TaskRow) -> Result<(), Rejection> {
+    // No worker has seen a task that this same command created.
+    let is_new = parent.revision == revision && parent.history().token == 0;
+    let may_wait = match parent.state() {
+        TaskState::Pending => true,
+        TaskState::Available | TaskState::Scheduled => is_new,
+        _ => false,
+    };
+    let id = &parent.id;
+    match may_wait {
+        true => Ok(()),
+        false => Err(Rejection::ParentStarted { id: id.clone() }),
+    }
+}
+
 fn is_pending(row: &Arc<TaskRow>) -> bool {
     row.state() == TaskState::Pending
 }
 
-fn can_begin_to_wait(row: &Arc<TaskRow>) -> bool {
+fn can_become_pending(row: &Arc<TaskRow>) -> bool {
     let history = row.history();
     matches!(row.state(), TaskState::Available | TaskState::Scheduled)
         && history.failures + history.abandonments == 0

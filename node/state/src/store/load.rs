@@ -1,5 +1,4 @@
-//! Builds a state from the rows of a snapshot. Rows that cannot belong together are refused: a snapshot
-//! is trusted only as a whole.
+//! Builds a state from the rows of a snapshot. Any inconsistent row rejects the whole snapshot.
 
 use std::sync::Arc;
 
@@ -18,8 +17,8 @@ pub struct Loader {
 }
 
 impl Loader {
-    pub fn new(meta: Meta, bounds: Limits) -> Loader {
-        let mut state = State::with_bounds(bounds);
+    pub fn new(meta: Meta, limits: Limits) -> Loader {
+        let mut state = State::with_limits(limits);
         state.tables.meta = meta;
         Loader { state }
     }
@@ -33,15 +32,15 @@ impl Loader {
             Row::Queue(row) => return self.queue(row.into_owned()),
             Row::Task(row) => return self.task(row.into_owned()),
             Row::Record(row) => return self.record(row.into_owned()),
-            Row::Forgotten(namespace, revision) => return self.compacted(namespace, revision),
+            Row::Compacted(namespace, revision) => return self.compacted(namespace, revision),
             Row::Write(row) => return self.write(row.into_owned()),
-            Row::Rules(row) => return self.rules(row.into_owned()),
+            Row::Settings(row) => return self.settings(row.into_owned()),
             Row::Access(row) => return self.access(row.into_owned()),
             Row::Key(row) => {
                 tables.keys.check_next(&row, has_task(row.seq))?;
                 state.insert_key(row.into_owned());
             }
-            Row::Tie(row) => {
+            Row::Links(row) => {
                 tables.links.check_next(&row, has_task(row.seq))?;
                 state.set_links(row.into_owned());
             }
@@ -56,7 +55,7 @@ impl Loader {
                 state.set_parent(row.into_owned());
             }
             Row::Schedule(row) => {
-                let is_known = state.is_known(row.namespace, row.revision);
+                let is_known = state.is_valid_row(row.namespace, row.revision);
                 tables.schedules.check_next(&row, is_known)?;
                 state.put_schedule(row.into_owned());
             }
@@ -73,8 +72,26 @@ impl Loader {
         Ok(())
     }
 
+    /// Verifies the state hash and returns the state.
+    pub fn finish(mut self, hash: u128) -> Result<State, InvalidSnapshot> {
+        let found = self.state.hash();
+        if found != hash {
+            return Err(InvalidSnapshot(format!(
+                "state hash mismatch: computed {found:032x}, expected {hash:032x}"
+            )));
+        }
+        for queue in 0..self.state.index.queues.len() as u32 {
+            self.state.update_overfull(QueueId(queue));
+        }
+        let namespaces: Vec<NamespaceId> = self.state.tables.namespaces.keys().copied().collect();
+        for namespace in namespaces {
+            self.state.index_if_empty(namespace);
+        }
+        Ok(self.state)
+    }
+
     fn namespace(&mut self, id: NamespaceId, name: Name) -> Result<(), InvalidSnapshot> {
-        if !self.is_next(&self.state.index.namespace_numbers, id.0)
+        if !self.is_next(&self.state.index.namespace_allocator, id.0)
             || self.state.index.namespace(&name).is_some()
         {
             return Err(InvalidSnapshot(format!(
@@ -87,7 +104,7 @@ impl Loader {
     }
 
     fn queue(&mut self, row: QueueRow) -> Result<(), InvalidSnapshot> {
-        let is_next = self.is_next(&self.state.index.queue_numbers, row.id.0);
+        let is_next = self.is_next(&self.state.index.queue_allocator, row.id.0);
         let State { tables, index, .. } = &mut self.state;
         let known = tables.namespaces.contains_key(&row.namespace);
         if !is_next || !known || index.queue(row.namespace, &row.name).is_some() {
@@ -129,7 +146,7 @@ impl Loader {
     }
 
     fn record(&mut self, row: RecordRow) -> Result<(), InvalidSnapshot> {
-        if !self.state.is_known(row.namespace, row.revision) || self.state.has_row(&row) {
+        if !self.state.is_valid_row(row.namespace, row.revision) || self.state.has_row(&row) {
             return Err(InvalidSnapshot(format!(
                 "record {} is duplicated, or has an unknown namespace or a future revision",
                 row.key()
@@ -141,7 +158,7 @@ impl Loader {
 
     fn compacted(&mut self, namespace: NamespaceId, revision: u64) -> Result<(), InvalidSnapshot> {
         let compacted = &self.state.tables.records.compacted;
-        if !self.state.is_known(namespace, revision) || compacted.contains_key(&namespace) {
+        if !self.state.is_valid_row(namespace, revision) || compacted.contains_key(&namespace) {
             return Err(InvalidSnapshot(format!(
                 "the compacted revision of namespace {namespace} is duplicated or in the future"
             )));
@@ -159,14 +176,14 @@ impl Loader {
                 row.revision
             )));
         }
-        self.state.remember(row);
+        self.state.add_recent_write(row);
         Ok(())
     }
 
-    fn rules(&mut self, row: SettingsRow) -> Result<(), InvalidSnapshot> {
+    fn settings(&mut self, row: SettingsRow) -> Result<(), InvalidSnapshot> {
         let queue = row.queue;
         let tables = &self.state.tables;
-        if !tables.queues.contains_key(&queue) || tables.rules.contains_key(&queue) {
+        if !tables.queues.contains_key(&queue) || tables.settings.contains_key(&queue) {
             return Err(InvalidSnapshot(format!(
                 "the settings of queue {queue} are duplicated or orphaned"
             )));
@@ -178,42 +195,22 @@ impl Loader {
     fn access(&mut self, row: AccessRow) -> Result<(), InvalidSnapshot> {
         match self.state.tables.access.replace(Arc::new(row)) {
             None => Ok(()),
-            Some(_) => Err(InvalidSnapshot(
-                "the access rules are duplicated".into(),
-            )),
+            Some(_) => Err(InvalidSnapshot("the access rules are duplicated".into())),
         }
     }
 
-    /// Whether the number can come after those so far. Up to feature level 4 none is ever free again.
+    /// Whether `number` may be the next id. Up to feature level 4 ids are never freed, so there are no gaps.
     fn is_next(&self, numbers: &IdAllocator, number: u32) -> bool {
         match self.state.feature_level() {
             ..5 => number == numbers.end(),
             5.. => number >= numbers.end(),
         }
     }
-
-    /// The state, once its hash is the one it was written with.
-    pub fn finish(mut self, hash: u128) -> Result<State, InvalidSnapshot> {
-        let found = self.state.hash();
-        if found != hash {
-            return Err(InvalidSnapshot(format!(
-                "state hash mismatch: computed {found:032x}, expected {hash:032x}"
-            )));
-        }
-        for queue in 0..self.state.index.queues.len() as u32 {
-            self.state.update_overfull(QueueId(queue));
-        }
-        let namespaces: Vec<NamespaceId> = self.state.tables.namespaces.keys().copied().collect();
-        for namespace in namespaces {
-            self.state.index_if_empty(namespace);
-        }
-        Ok(self.state)
-    }
 }
 
 impl State {
-    /// Whether a row can be of this namespace, and have this revision.
-    fn is_known(&self, namespace: NamespaceId, revision: u64) -> bool {
+    /// Whether the namespace exists and the revision is not in the future.
+    fn is_valid_row(&self, namespace: NamespaceId, revision: u64) -> bool {
         let is_known = self.tables.namespaces.contains_key(&namespace);
         is_known && revision <= self.revision()
     }

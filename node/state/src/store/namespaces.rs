@@ -1,5 +1,5 @@
-//! How namespaces and queues come and go. Both come with the first row that names them. From feature level 5 on, a queue
-//! goes with its last task, unless it has rules, and an empty namespace when another one needs its place.
+//! Creates and removes namespaces and queues. Both are created on first use. From feature level 5 on, a queue without
+//! settings is removed with its last task, and an empty namespace is evicted when the namespace limit is reached.
 
 use std::sync::Arc;
 
@@ -7,29 +7,72 @@ use super::state::State;
 use crate::model::{LimitKind, Name, NamespaceId, QueueId, QueueRow, Rejection, Totals};
 
 impl State {
-    pub(crate) fn check_namespace_capacity(&self, name: &Name) -> Result<(), Rejection> {
-        let most = self.bounds.namespaces_max;
-        let has_room = self.tables.namespaces.len() < most || !self.index.empty.is_empty();
-        match has_room || self.index.namespace(name).is_some() {
-            true => Ok(()),
-            false => Err(self.at_limit(LimitKind::Namespaces, most as u64)),
+    pub(crate) fn queue_id(&self, namespace: &Name, queue: &Name) -> Option<QueueId> {
+        self.index.queue(self.index.namespace(namespace)?, queue)
+    }
+
+    pub(crate) fn queue_names(&self, queue: QueueId) -> Option<(Name, Name)> {
+        let row = self.tables.queues.get(&queue)?;
+        Some((
+            self.tables.namespaces.get(&row.namespace)?.clone(),
+            row.name.clone(),
+        ))
+    }
+
+    /// Idempotent, because another create may have added the queue since the check.
+    pub(crate) fn add_queue(&mut self, namespace: &Name, name: Name) -> QueueId {
+        let namespace = self.add_namespace(namespace);
+        if let Some(id) = self.index.queue(namespace, &name) {
+            return id;
+        }
+        let id = QueueId(self.index.queue_allocator.next());
+        let row = QueueRow {
+            id,
+            namespace,
+            name: name.clone(),
+            totals: Totals::default(),
+        };
+        self.tables.queues.insert(id, Arc::new(row));
+        self.index.add_queue(id, namespace, name);
+        id
+    }
+
+    /// Removes the queue if it has no tasks and no settings.
+    pub(crate) fn remove_queue_if_empty(&mut self, id: QueueId) {
+        let has_tasks = !self.index.queues[id].tasks.is_empty();
+        if self.feature_level() < 5 || has_tasks || self.tables.settings.contains_key(&id) {
+            return;
+        }
+        if let Some(row) = self.tables.queues.remove(&id) {
+            self.overfull.remove(&id);
+            self.index.remove_queue(id, row.namespace, &row.name);
+            self.index_if_empty(row.namespace);
         }
     }
 
-    /// The number that a new namespace will have.
+    pub(crate) fn check_namespace_capacity(&self, name: &Name) -> Result<(), Rejection> {
+        let max = self.limits.namespaces_max;
+        let has_capacity = self.tables.namespaces.len() < max || !self.index.empty.is_empty();
+        match has_capacity || self.index.namespace(name).is_some() {
+            true => Ok(()),
+            false => Err(self.at_limit(LimitKind::Namespaces, max as u64)),
+        }
+    }
+
+    /// The id that a new namespace would get.
     pub(crate) fn next_namespace(&self) -> NamespaceId {
         let evicted = self.index.empty.first();
         let evicted = evicted.filter(|_| self.is_full_of_namespaces());
         evicted
             .copied()
-            .unwrap_or(NamespaceId(self.index.namespace_numbers.next()))
+            .unwrap_or(NamespaceId(self.index.namespace_allocator.next()))
     }
 
     fn is_full_of_namespaces(&self) -> bool {
-        self.tables.namespaces.len() >= self.bounds.namespaces_max
+        self.tables.namespaces.len() >= self.limits.namespaces_max
     }
 
-    /// Returns the number of the namespace, which is made if it is not there. It is about to get a row.
+    /// Returns the namespace's id, creating it if necessary. The caller must then add a row to it.
     pub(crate) fn add_namespace(&mut self, name: &Name) -> NamespaceId {
         if let Some(id) = self.index.namespace(name) {
             self.index.empty.remove(&id);
@@ -50,7 +93,7 @@ impl State {
         id
     }
 
-    /// A namespace that has no queue, record or schedule can have tombstones of records that were removed.
+    /// An empty namespace may still have tombstones.
     fn remove_namespace(&mut self, id: NamespaceId) {
         self.remove_tombstones(id);
         self.tables.meta.namespace_removed_at = self.revision();
@@ -59,7 +102,7 @@ impl State {
         }
     }
 
-    /// Notes whether the namespace has lost its last row.
+    /// Marks the namespace as evictable if it is empty.
     pub(crate) fn index_if_empty(&mut self, namespace: NamespaceId) {
         if self.feature_level() < 5 {
             return;
@@ -70,48 +113,5 @@ impl State {
         if !is_used {
             self.index.empty.insert(namespace);
         }
-    }
-
-    /// Another create may have added namespace and queue since the check.
-    pub(crate) fn add_queue(&mut self, namespace: &Name, name: Name) -> QueueId {
-        let namespace = self.add_namespace(namespace);
-        if let Some(id) = self.index.queue(namespace, &name) {
-            return id;
-        }
-        let id = QueueId(self.index.queue_numbers.next());
-        let row = QueueRow {
-            id,
-            namespace,
-            name: name.clone(),
-            totals: Totals::default(),
-        };
-        self.tables.queues.insert(id, Arc::new(row));
-        self.index.add_queue(id, namespace, name);
-        id
-    }
-
-    /// Forgets a queue that has neither tasks nor rules.
-    pub(crate) fn remove_queue_if_empty(&mut self, id: QueueId) {
-        let has_tasks = !self.index.queues[id].tasks.is_empty();
-        if self.feature_level() < 5 || has_tasks || self.tables.rules.contains_key(&id) {
-            return;
-        }
-        if let Some(row) = self.tables.queues.remove(&id) {
-            self.overfull.remove(&id);
-            self.index.remove_queue(id, row.namespace, &row.name);
-            self.index_if_empty(row.namespace);
-        }
-    }
-
-    pub(crate) fn queue_id(&self, namespace: &Name, queue: &Name) -> Option<QueueId> {
-        self.index.queue(self.index.namespace(namespace)?, queue)
-    }
-
-    pub(crate) fn queue_names(&self, queue: QueueId) -> Option<(Name, Name)> {
-        let row = self.tables.queues.get(&queue)?;
-        Some((
-            self.tables.namespaces.get(&row.namespace)?.clone(),
-            row.name.clone(),
-        ))
     }
 }

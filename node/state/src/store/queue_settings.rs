@@ -6,61 +6,61 @@ use super::state::State;
 use crate::model::{QueueId, QueueSettings, Seq, SettingsRow, TaskRow, TaskState};
 
 impl State {
-    /// Gives a queue its rules. A row that says nothing is not kept.
+    /// A row with only default values is not stored.
     pub(crate) fn set_settings(&mut self, row: SettingsRow) {
         let queue = row.queue;
-        let rules = QueueSettings::new(&row, &self.bounds, self.feature_level());
+        let settings = QueueSettings::new(&row, &self.limits, self.feature_level());
         let is_default = SettingsRow {
             queue,
             ..SettingsRow::default()
         } == row;
         match is_default {
-            true => self.tables.rules.remove(&queue),
-            false => self.tables.rules.insert(queue, Arc::new(row)),
+            true => self.tables.settings.remove(&queue),
+            false => self.tables.settings.insert(queue, Arc::new(row)),
         };
-        self.index.set_settings(queue, Arc::new(rules));
+        self.index.set_settings(queue, Arc::new(settings));
         self.update_overfull(queue);
         self.index_rate_limit(queue);
         self.remove_queue_if_empty(queue);
     }
 
-    /// The rules of the task's queue.
+    /// The settings of the task's queue.
     pub(crate) fn settings_of(&self, seq: Seq) -> Arc<QueueSettings> {
         let row = self.tables.tasks.get(seq);
         let queue = row.and_then(|row| self.index.queues.get(row.queue.0 as usize));
         queue
-            .map_or(&self.index.default_settings, |queue| &queue.rules)
+            .map_or(&self.index.default_settings, |queue| &queue.settings)
             .clone()
     }
 
-    /// How many more tasks the rules let a queue start now, whatever waits.
-    pub(crate) fn may_start(&self, queue: QueueId) -> u64 {
+    /// How many more tasks the queue's pause, concurrency limit and rate limit allow to start now.
+    pub(crate) fn start_capacity(&self, queue: QueueId) -> u64 {
         let index = &self.index.queues[queue];
-        if index.rules.paused {
+        if index.settings.paused {
             return 0;
         }
         let running = index.counts[TaskState::Running as usize];
-        let by_number = index.rules.running_max.saturating_sub(running);
+        let by_number = index.settings.running_max.saturating_sub(running);
         by_number.min(self.starts_left(queue))
     }
 
-    /// Whether fewer tasks run than the limits of the queue and of the task's group allow.
+    /// Whether the concurrency limits of the task's queue and group allow it to run.
     pub(crate) fn has_free_slot(&self, row: &TaskRow) -> bool {
         let (in_queue, in_group) = self.free_slots(row);
         in_queue > 0 && in_group > 0
     }
 
-    /// How many more tasks may run in the queue of the task, and in its group.
+    /// The free concurrency slots of the task's queue and of its group.
     pub(crate) fn free_slots(&self, row: &TaskRow) -> (u64, u64) {
         let queue = &self.index.queues[row.queue];
         let group = self.group(row.seq);
         let group = group.and_then(|group| queue.groups.get(group));
         let in_queue = queue.counts[TaskState::Running as usize];
         let in_group = group.map_or(0, |group| group.running);
-        let rules = &queue.rules;
-        let group_max = rules.group_running_max.min(rules.fifo_running_max);
+        let settings = &queue.settings;
+        let group_max = settings.group_running_max.min(settings.fifo_running_max);
         (
-            rules.running_max.saturating_sub(in_queue),
+            settings.running_max.saturating_sub(in_queue),
             group_max.saturating_sub(in_group),
         )
     }

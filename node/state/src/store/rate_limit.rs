@@ -7,24 +7,24 @@ use crate::model::{DelayTime, QueueId, QueueSettings, RecentStarts, SettingsRow}
 
 impl State {
     pub(crate) fn starts_left(&self, queue: QueueId) -> u64 {
-        let Some(rate) = self.index.queues[queue].rules.rate else {
+        let Some(rate) = self.index.queues[queue].settings.rate else {
             return u64::MAX;
         };
-        let row = self.tables.rules.get(&queue);
+        let row = self.tables.settings.get(&queue);
         row.map_or(rate.starts_max, |row| {
             row.starts.left(rate, self.tables.meta.delay_time_ms)
         })
     }
 
-    /// Returns the starts that count in a queue once it has other rules.
-    pub(crate) fn starts_under(&self, before: &SettingsRow, row: &SettingsRow) -> RecentStarts {
+    /// Converts a queue's rate limit window to new settings.
+    pub(crate) fn convert_starts(&self, before: &SettingsRow, row: &SettingsRow) -> RecentStarts {
         let level = self.feature_level();
-        let rate = |row: &SettingsRow| QueueSettings::new(row, &self.bounds, level).rate;
+        let rate = |row: &SettingsRow| QueueSettings::new(row, &self.limits, level).rate;
         match (rate(before), rate(row)) {
             (_, None) => RecentStarts::default(),
             (Some(before_rate), Some(rate)) if self.feature_level() >= 4 => {
                 let now_ms = self.tables.meta.delay_time_ms;
-                before.starts.under(before_rate, rate, now_ms)
+                before.starts.convert(before_rate, rate, now_ms)
             }
             _ => before.starts.clone(),
         }
@@ -32,18 +32,18 @@ impl State {
 
     pub(crate) fn count_start(&mut self, queue: QueueId) {
         let now_ms = self.tables.meta.delay_time_ms;
-        if let Some(rate) = self.index.queues[queue].rules.rate
-            && let Some(row) = self.tables.rules.get_mut(&queue)
+        if let Some(rate) = self.index.queues[queue].settings.rate
+            && let Some(row) = self.tables.settings.get_mut(&queue)
         {
             Arc::make_mut(row).starts.add(rate, now_ms);
             self.index_rate_limit(queue);
         }
     }
 
-    /// The delay time at which a queue that has started enough may start more.
-    pub(crate) fn starts_again_at(&self, queue: QueueId) -> Option<DelayTime> {
-        let rate = self.index.queues[queue].rules.rate?;
-        let row = self.tables.rules.get(&queue)?;
+    /// When the queue may start a task again, if it is rate limited now.
+    pub(crate) fn rate_limited_until(&self, queue: QueueId) -> Option<DelayTime> {
+        let rate = self.index.queues[queue].settings.rate?;
+        let row = self.tables.settings.get(&queue)?;
         let now_ms = self.tables.meta.delay_time_ms;
         match row.starts.left(rate, now_ms) {
             0 => row.starts.next_end_ms(rate, now_ms),
@@ -51,16 +51,15 @@ impl State {
         }
     }
 
-    /// Keeps in the index when the queue may start more.
     pub(crate) fn index_rate_limit(&mut self, queue: QueueId) {
-        let starts_again_at = self.starts_again_at(queue);
-        self.index.set_starts_again(queue, starts_again_at);
+        let rate_limited_until = self.rate_limited_until(queue);
+        self.index.set_rate_limited_until(queue, rate_limited_until);
     }
 
-    /// Wakes the claims that wait for queues which may start tasks again.
+    /// Wakes the claims on queues whose rate limit has lifted.
     pub(crate) fn reopen_rate_limited(&mut self) {
         let now = self.tables.meta.delay_time_ms;
-        while let Some((at, queue)) = self.index.starts_again.first().copied()
+        while let Some((at, queue)) = self.index.rate_limited.first().copied()
             && at <= now
         {
             self.index_rate_limit(queue);

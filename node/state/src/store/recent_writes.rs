@@ -8,21 +8,23 @@ use crate::model::{LeaseTime, WriteRow};
 use limits::WRITE_REMEMBERED_MS;
 
 impl State {
-    pub(crate) fn remembered(&self, id: &[u8; 16]) -> Option<&WriteRow> {
+    pub(crate) fn recent_write(&self, id: &[u8; 16]) -> Option<&WriteRow> {
         let rows = &self.tables.records.writes;
-        self.record_index.remembered.find(rows, id)
+        self.record_index.recent_writes.find(rows, id)
     }
 
-    /// The row is newer than all others.
-    pub(crate) fn remember(&mut self, row: WriteRow) {
+    /// The row must be newer than all others.
+    pub(crate) fn add_recent_write(&mut self, row: WriteRow) {
         self.change_hash(&Row::Write(Cow::Borrowed(&row)), u128::wrapping_add);
         let records = &mut self.tables.records;
-        self.record_index.remembered.add(&row, records.writes.len());
+        self.record_index
+            .recent_writes
+            .add(&row, records.writes.len());
         records.writes.push_back(row);
     }
 
     pub(crate) fn expire_recent_writes(&mut self) {
-        for _ in 0..self.bounds.tick_items_max {
+        for _ in 0..self.limits.tick_items_max {
             let first = self.tables.records.writes.front();
             if first.is_none_or(|row| expires_at(row) > self.now().lease_time_ms) {
                 return;
@@ -31,12 +33,12 @@ impl State {
                 return;
             };
             self.change_hash(&Row::Write(Cow::Borrowed(&row)), u128::wrapping_sub);
-            self.record_index.remembered.remove_first(&row);
+            self.record_index.recent_writes.remove_first(&row);
         }
     }
 
-    /// The lease time at which all writes can be compacted at once. While others come, their entries forget the
-    /// old ones.
+    /// When the newest outcome expires, so that an idle store drops all of them with one entry. On a busy store,
+    /// regular entries drop them as they expire.
     pub(crate) fn recent_writes_expire_at(&self) -> Option<LeaseTime> {
         self.tables.records.writes.back().map(expires_at)
     }

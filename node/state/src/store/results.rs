@@ -1,10 +1,10 @@
-//! Results of children stay until their parent has ended, since it may read them. From feature level 5 on.
+//! Retains the results of children until their parent finishes, because it may read them. From feature level 5 on.
 
 use super::state::State;
 use crate::model::{Direction, Phase, Seq};
 
 impl State {
-    /// Takes note of a child that is completed, or that was loaded so.
+    /// Exempts a completed child from retention while its parent is unfinished.
     pub(crate) fn retain_result(&mut self, seq: Seq) {
         let parent = self.tables.links.get(&seq).and_then(|links| links.parent);
         let (Some(parent), Some(row)) = (parent, self.tables.tasks.get(seq)) else {
@@ -20,7 +20,7 @@ impl State {
         }
     }
 
-    /// Keeps or frees the results of the children of a parent that has ended, is run again or has gone.
+    /// Updates the retention of a parent's children after it has finished, been retried or been deleted.
     pub(crate) fn update_results_of(&mut self, parent: Seq) {
         let is_unfinished = self.is_unfinished(parent);
         let results = &self.index.results;
@@ -39,7 +39,7 @@ impl State {
         }
     }
 
-    /// Notes the results of all children, for a store that has just reached level 5.
+    /// Indexes the results of all children when the store reaches level 5.
     pub(crate) fn retain_all_results(&mut self) {
         let links: Vec<Seq> = self.tables.links.keys().copied().collect();
         for seq in links {

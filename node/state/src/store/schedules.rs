@@ -18,7 +18,7 @@ impl State {
         self.tables.schedules.get(&(namespace, name.clone()))
     }
 
-    /// Gives a schedule its new row.
+    /// Inserts or replaces a schedule.
     pub(crate) fn put_schedule(&mut self, row: ScheduleRow) {
         self.take_schedule(row.namespace, &row.name);
         let index = &mut self.schedule_index;

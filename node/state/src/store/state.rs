@@ -1,4 +1,4 @@
-//! The replicated state.
+//! `State`: the replicated tables and the indexes derived from them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,43 +9,36 @@ use crate::format::Tables;
 use crate::index::{RecordIndex, ScheduleIndex, TaskIndex};
 use crate::model::{Limits, Name, Now, QueueId, QueueSettings, SettingsRow, Token};
 
-/// A change to the payloads that the store holds. `apply` never reads one.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum PayloadEffect {
-    Keep { seq: u64, payload: Bytes },
-    Drop { seq: u64 },
-}
-
 #[derive(Default)]
 pub struct State {
     pub(crate) tables: Tables,
     pub(crate) index: TaskIndex,
     pub(crate) record_index: RecordIndex,
     pub(crate) schedule_index: ScheduleIndex,
-    pub(crate) bounds: Limits,
-    /// Finished rows of these queues are more than the bound.
+    pub(crate) limits: Limits,
+    /// Queues with more finished tasks than the limit allows.
     pub(crate) overfull: BTreeSet<QueueId>,
-    /// Tasks that were finished since they were last asked for, by their `seq`.
-    pub(crate) finished_now: Vec<u64>,
-    /// The token of the leases that the entry gives which is being applied. No worker can know it yet.
+    /// Tasks that finished or were deleted since the last `take_finished`.
+    pub(crate) newly_finished: Vec<u64>,
+    /// The lease token of the entry being applied. No worker can know it yet.
     pub(crate) new_token: Token,
-    /// The changes to payloads of the entry that is being applied.
+    /// The payload changes of the entry being applied.
     pub(crate) effects: Vec<PayloadEffect>,
     pub(crate) scratch: Vec<u8>,
 }
 
 impl State {
-    pub fn with_bounds(bounds: Limits) -> State {
-        let default_settings = Arc::new(QueueSettings::new(&SettingsRow::default(), &bounds, 0));
+    pub fn with_limits(limits: Limits) -> State {
+        let default_settings = Arc::new(QueueSettings::new(&SettingsRow::default(), &limits, 0));
         let mut state = State {
-            bounds,
+            limits,
             ..State::default()
         };
         state.index.default_settings = default_settings;
         state
     }
 
-    /// The revision of the last command applied.
+    /// The revision of the last applied command.
     pub fn revision(&self) -> u64 {
         self.tables.meta.revision
     }
@@ -62,17 +55,17 @@ impl State {
         self.tables.meta.wall_time_ms.0
     }
 
-    /// A consistent copy that later changes do not touch, at the cost of a few pointers.
+    /// Clone the tables for a cheap, consistent snapshot.
     pub fn tables(&self) -> &Tables {
         &self.tables
     }
 
-    /// Hash over all rows: equal states on two members have equal hashes.
+    /// Members that have applied the same entries have the same hash.
     pub fn hash(&self) -> u128 {
         self.tables.hash()
     }
 
-    /// Queues that got a task which may start since the last call.
+    /// The queues in which a task may have become claimable since the last call.
     pub fn take_ready_queues(&mut self) -> Vec<(Name, Name)> {
         let ready_queues = std::mem::take(&mut self.index.ready_queues);
         ready_queues
@@ -81,9 +74,9 @@ impl State {
             .collect()
     }
 
-    /// Returns the `seq` of each task that was finished since the last call.
+    /// The `seq` of each task that finished or was deleted since the last call.
     pub fn take_finished(&mut self) -> Vec<u64> {
-        std::mem::take(&mut self.finished_now)
+        std::mem::take(&mut self.newly_finished)
     }
 
     pub(crate) fn now(&self) -> Now {
@@ -95,4 +88,11 @@ impl State {
             level: meta.feature_level,
         }
     }
+}
+
+/// A change that the caller of `apply` must make to the payload store.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum PayloadEffect {
+    Keep { seq: u64, payload: Bytes },
+    Drop { seq: u64 },
 }

@@ -1,4 +1,4 @@
-//! The only ways in which the row of a task comes, changes and goes: tables, index and hash move together.
+//! Inserts, updates and deletes tasks, keeping the tables, indexes and hash in step.
 
 use std::sync::Arc;
 
@@ -6,6 +6,21 @@ use super::state::{PayloadEffect, State};
 use crate::model::{Direction, Name, QueueId, Seq, TaskId, TaskRow, TaskState, Totals};
 
 impl State {
+    pub(crate) fn task(&self, namespace: &Name, id: &TaskId) -> Option<&TaskRow> {
+        let namespace = self.index.namespace(namespace)?;
+        self.index.task(&self.tables.tasks, namespace, id)
+    }
+
+    /// The total payload size of tasks that are unfinished or can be retried.
+    pub fn payload_bytes(&self) -> u64 {
+        self.index.payload_bytes
+    }
+
+    /// The payload size that counts against the limit. Payloads of discarded and cancelled tasks are evicted instead.
+    pub fn unfinished_payload_bytes(&self) -> u64 {
+        self.index.payload_bytes - self.index.ended_payload_bytes
+    }
+
     pub(crate) fn insert(&mut self, mut row: TaskRow) {
         let hash = row.rehash(&mut self.scratch);
         self.tables.tasks_hash = self.tables.tasks_hash.wrapping_add(hash);
@@ -13,7 +28,7 @@ impl State {
         self.tables.tasks.insert(row);
     }
 
-    /// Changes a task, and returns what `change` returns. A payload that is not needed any more is dropped.
+    /// Applies `change` to a task, and drops its payload if that is no longer needed.
     pub(crate) fn update<T>(
         &mut self,
         seq: Seq,
@@ -26,32 +41,32 @@ impl State {
         let row = Arc::make_mut(shared);
         self.index.track(Direction::Remove, row, group);
         let before = u128::from_le_bytes(row.hash);
-        let (was_finished, stood) = (row.finished_ms().is_some(), row.state());
+        let (was_finished, state_before) = (row.finished_ms().is_some(), row.state());
         let had_payload = row.payload().is_some();
         let could_expire = row.can_expire();
         let changed = change(row);
         row.revision = revision;
         let hash = row.rehash(&mut self.scratch);
         self.index.track(Direction::Add, row, group);
-        let (queue, state_now) = (row.queue, row.state());
+        let (queue, task_state) = (row.queue, row.state());
         let is_finished = row.finished_ms().is_some();
         let can_expire = row.can_expire();
         if had_payload && row.payload().is_none() {
             self.effects.push(PayloadEffect::Drop { seq: seq.0 });
         }
         if is_finished {
-            self.finished_now.push(seq.0);
+            self.newly_finished.push(seq.0);
         }
         self.tables.tasks_hash = self
             .tables
             .tasks_hash
             .wrapping_sub(before)
             .wrapping_add(hash);
-        match state_now {
-            TaskState::Completed if stood != state_now => {
+        match task_state {
+            TaskState::Completed if state_before != task_state => {
                 self.totals(queue, |totals| totals.completed += 1);
             }
-            TaskState::Discarded if stood != state_now => {
+            TaskState::Discarded if state_before != task_state => {
                 self.totals(queue, |totals| totals.discarded += 1);
             }
             _ => {}
@@ -63,10 +78,10 @@ impl State {
             self.index_expiration(seq);
         }
         if links.is_some() {
-            if state_now == TaskState::Completed && stood == TaskState::Discarded {
+            if task_state == TaskState::Completed && state_before == TaskState::Discarded {
                 self.uncount_failed_child(seq);
             }
-            self.update_links(seq, is_finished.then_some(state_now));
+            self.update_links(seq, is_finished.then_some(task_state));
             self.retain_result(seq);
         }
         if was_finished != is_finished && self.tables.parents.contains_key(&seq) {
@@ -93,12 +108,12 @@ impl State {
         self.tables.details.take(&seq, &mut self.scratch);
         self.update_overfull(row.queue);
         self.remove_queue_if_empty(row.queue);
-        // A request that waits for the end of the task learns that the task is gone.
-        self.finished_now.push(seq.0);
+        // Wake requests that are waiting for the task to finish.
+        self.newly_finished.push(seq.0);
     }
 
     pub(crate) fn update_overfull(&mut self, queue: QueueId) {
-        if self.index.queues[queue].finished.len() as u64 > self.bounds.finished_rows_max {
+        if self.index.queues[queue].finished.len() as u64 > self.limits.finished_rows_max {
             self.overfull.insert(queue);
         } else if !self.overfull.is_empty() {
             self.overfull.remove(&queue);
@@ -109,21 +124,5 @@ impl State {
         if let Some(row) = self.tables.queues.get_mut(&queue) {
             count(&mut Arc::make_mut(row).totals);
         }
-    }
-
-    /// Payload bytes held for all tasks that are not finished, or can be run again.
-    pub fn payload_bytes(&self) -> u64 {
-        self.index.payload_bytes
-    }
-
-    /// Payload bytes that count when a store is full. Those of discarded and cancelled tasks give direction to new
-    /// ones.
-    pub fn unfinished_payload_bytes(&self) -> u64 {
-        self.index.payload_bytes - self.index.ended_payload_bytes
-    }
-
-    pub(crate) fn task(&self, namespace: &Name, id: &TaskId) -> Option<&TaskRow> {
-        let namespace = self.index.namespace(namespace)?;
-        self.index.task(&self.tables.tasks, namespace, id)
     }
 }

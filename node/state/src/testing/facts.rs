@@ -1,4 +1,4 @@
-//! What follows from the rows, in a form in which tests compare it with what a reload makes of the same rows.
+//! Exposes the indexes in a comparable form, so that tests can check them against those of a reloaded state.
 
 use hashbrown::HashTable;
 
@@ -12,7 +12,7 @@ impl<S> TaskIdIndex<S> {
 }
 
 impl TaskIndex {
-    /// Everything but the hash maps, to compare with an index that was rebuilt.
+    /// Everything except the hash tables.
     pub fn facts(&self) -> impl PartialEq + std::fmt::Debug + use<> {
         let queues: Vec<_> = self
             .queues
@@ -23,7 +23,7 @@ impl TaskIndex {
                     queue.tasks.clone(),
                     queue.finished.clone(),
                     queue.groups.clone(),
-                    (queue.rules.clone(), queue.starts_again_ms),
+                    (queue.settings.clone(), queue.rate_limited_until_ms),
                 );
                 (
                     queue.namespace,
@@ -41,8 +41,11 @@ impl TaskIndex {
             self.delays.clone(),
             self.ended_with_payload.clone(),
             self.keys.clone(),
-            (self.kept_until.clone(), self.starts_again.clone()),
-            (self.namespace_numbers.clone(), self.queue_numbers.clone()),
+            (self.retained_until.clone(), self.rate_limited.clone()),
+            (
+                self.namespace_allocator.clone(),
+                self.queue_allocator.clone(),
+            ),
             (self.empty.clone(), self.results.clone()),
             self.expirations.clone(),
         );
@@ -51,19 +54,22 @@ impl TaskIndex {
             self.ids.len(),
             lists,
             (self.payload_bytes, self.ended_payload_bytes),
-            self.kept_bytes,
+            self.result_bytes,
         )
     }
 }
 
 impl RecordIndex {
-    /// Everything that is rebuilt, to compare.
     pub fn facts(&self) -> impl PartialEq + std::fmt::Debug + use<> {
         let changes: Vec<RecordRow> = self.changes.iter().map(|row| (**row).clone()).collect();
         let tombstones: Vec<u64> = self.tombstones.iter().map(|row| row.revision).collect();
-        let ends: Vec<String> = self.ends.iter().map(|row| row.key().into()).collect();
+        let expirations: Vec<String> = self
+            .expirations
+            .iter()
+            .map(|row| row.key().into())
+            .collect();
         let leases: Vec<String> = self.leases.iter().map(|row| row.key().into()).collect();
-        let sums = (self.bytes, self.tombstone_bytes, self.remembered.bytes());
-        (changes, tombstones, ends, leases, sums)
+        let sums = (self.bytes, self.tombstone_bytes, self.recent_writes.bytes());
+        (changes, tombstones, expirations, leases, sums)
     }
 }

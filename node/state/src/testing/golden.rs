@@ -1,14 +1,14 @@
-//! Encodings that were agreed on.
+//! Golden tests of postcard encodings.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// A line of hex for each value, to compare with those that were agreed on.
+/// Collects one line of hex per value.
 #[derive(Default)]
 pub struct Golden(Vec<String>);
 
 impl Golden {
-    /// The value must also be read back as it was.
+    /// Also checks that the value round-trips.
     pub fn line<T>(&mut self, what: &str, value: T)
     where
         T: Serialize + DeserializeOwned + PartialEq + std::fmt::Debug,
@@ -19,8 +19,8 @@ impl Golden {
         assert_eq!(postcard::from_bytes::<T>(&bytes), Ok(value), "{what}");
     }
 
-    pub fn check(self, agreed: &str) {
+    pub fn check(self, expected: &str) {
         let written = self.0.join("\n") + "\n";
-        assert!(written == agreed, "the encodings now are:\n{written}");
+        assert!(written == expected, "the encodings now are:\n{written}");
     }
 }

@@ -1,4 +1,4 @@
-//! A small world for tests: a state whose clocks the test moves. Tests of the crates above use it, too.
+//! A test harness: a state whose clocks the test controls. Other crates' tests use it too.
 
 use std::collections::BTreeMap;
 
@@ -43,7 +43,7 @@ pub fn task(text: &str) -> NewTask {
     }
 }
 
-/// The task that `task` returns, as a message with these further fields.
+/// Like `task`, but as a protobuf message with additional fields.
 pub fn creation(text: &str, fields: v1::NewTask) -> Creation {
     let task = task(text);
     Creation::new(v1::NewTask {
@@ -70,7 +70,7 @@ pub fn claim_of(queues: &[&str], claim_id: &str, tasks_max: u32) -> Claim {
     }
 }
 
-/// The wait after this number of failures in a queue without rules.
+/// The default backoff after this many failures.
 pub fn back_off_ms(failures: u32, seq: u64) -> u64 {
     BackOff::default().wait_ms(failures, Seq(seq))
 }
@@ -98,7 +98,7 @@ pub fn discard() -> SettleAction {
 }
 
 impl State {
-    /// `None` for a queue that is not there.
+    /// `None` if the queue does not exist.
     pub fn queue_stats(
         &self,
         namespace: &Name,
@@ -109,7 +109,7 @@ impl State {
     }
 }
 
-/// A state with clocks that a test moves, and the payloads it says are held.
+/// A state with manual clocks and an in-memory payload store.
 pub struct World {
     pub state: State,
     pub payloads: BTreeMap<u64, Bytes>,
@@ -129,7 +129,7 @@ impl World {
 
     pub fn with(bounds: Limits) -> World {
         World {
-            state: State::with_bounds(bounds),
+            state: State::with_limits(bounds),
             payloads: BTreeMap::new(),
             index: 0,
             incarnation: 1,
@@ -138,7 +138,6 @@ impl World {
         }
     }
 
-    /// A world with the rules of feature level 2.
     pub fn at_level_2(bounds: Limits) -> World {
         World::at_level(2, bounds)
     }
@@ -181,7 +180,7 @@ impl World {
         assert_eq!(self.one(Command::Tick), Outcome::Done);
     }
 
-    /// Both clocks move, then a tick.
+    /// Advances both clocks and ticks.
     pub fn pass(&mut self, ms: u64) {
         self.lease_time_ms += ms;
         self.wall_time_ms += ms;
@@ -214,10 +213,10 @@ impl World {
     pub fn claim(&mut self, claim: Claim) -> Vec<Claimed<LegacyTask>> {
         match self.one(Command::Claim(claim)) {
             Outcome::Claimed(tasks) => {
-                let shown = tasks
+                let views = tasks
                     .iter()
                     .map(|one| self.state.view_claimed(one).expect("it runs"));
-                shown
+                views
                     .map(|one| one.with(|mut task| LegacyTask::take(&mut task)))
                     .collect()
             }
@@ -267,14 +266,14 @@ impl World {
         }
     }
 
-    /// The fields of level 1 of a task, with the types of the state.
+    /// A task's level 1 fields, which use the state's own types.
     pub fn get(&self, text: &str) -> Option<LegacyTask> {
         Some(LegacyTask::take(
             &mut self.state.get(&name("ns"), &id(text))?,
         ))
     }
 
-    /// The message of a task that is there.
+    /// Panics if the task does not exist.
     pub fn message(&self, text: &str) -> v1::Task {
         self.state
             .get(&name("ns"), &id(text))
@@ -282,8 +281,8 @@ impl World {
             .task
     }
 
-    /// What must hold after every entry: the kept hash is that of the rows, the indexes are those of the
-    /// rows, and payloads are held for exactly the tasks that can still run.
+    /// Checks the invariants: the hash and indexes match the rows, and exactly the tasks that can still run have
+    /// payloads.
     pub fn check(&self) {
         assert_eq!(self.state.hash(), self.state.tables().rehash());
         let rebuilt = reload(&self.state);
@@ -305,10 +304,10 @@ impl World {
     }
 }
 
-/// The state as a snapshot would bring it back.
+/// Round-trips the state through its snapshot encoding.
 pub fn reload(state: &State) -> State {
     let tables = state.tables();
-    let mut loader = Loader::new(tables.meta.clone(), state.bounds);
+    let mut loader = Loader::new(tables.meta.clone(), state.limits);
     for row in tables.rows() {
         let bytes = postcard::to_stdvec(&row).expect("plain values");
         let row = postcard::from_bytes(&bytes).expect("a row");

@@ -1,4 +1,4 @@
-//! Writes of records, in few words.
+//! Shorthands for records and transactions in tests.
 
 use bytes::Bytes;
 
@@ -77,7 +77,7 @@ pub fn write(request_id: &str, conditions: Vec<Condition>, effects: Vec<Effect>)
 }
 
 impl World {
-    /// At the feature level at which records start.
+    /// A world at the first feature level that has records.
     pub fn of_records() -> World {
         World::of_records_with(Limits::default())
     }
@@ -95,13 +95,13 @@ impl World {
         }
     }
 
-    /// With a request id of its own.
+    /// Sends a transaction with a fresh request id.
     pub fn write(&mut self, conditions: Vec<Condition>, effects: Vec<Effect>) -> Answer {
         let request_id = format!("w{}", self.index);
         self.send(&write(&request_id, conditions, effects))
     }
 
-    /// Returns the revision of a write that is done.
+    /// Asserts that the transaction is applied, and returns its revision.
     pub fn done(&mut self, effects: Vec<Effect>) -> u64 {
         let written = self.write(Vec::new(), effects).expect("not refused");
         assert!(written.done, "{written:?}");
@@ -119,7 +119,7 @@ impl World {
 }
 
 impl State {
-    /// What changed of the keys with a prefix.
+    /// The changes to keys with a prefix.
     pub fn changes(
         &self,
         namespace: &Name,
@@ -130,7 +130,7 @@ impl State {
         bytes_max: usize,
     ) -> Result<RecordChanges, Compacted> {
         let wanted = [KeyRange::prefix(prefix)];
-        let place = (after_revision, after_key);
-        self.changes_of(namespace, &wanted, place, changes_max, bytes_max)
+        let cursor = (after_revision, after_key);
+        self.changes_of(namespace, &wanted, cursor, changes_max, bytes_max)
     }
 }

@@ -1,4 +1,4 @@
-//! Cancel and delete: a task does not run any more, whoever has it. And all that to many tasks at once.
+//! Cancelling and deleting tasks, individually and in bulk.
 
 use super::*;
 use crate::commands::TaskFilter;
@@ -13,11 +13,11 @@ fn running() -> (World, Token) {
 }
 
 #[test]
-fn the_worker_of_a_cancelled_task_learns_it_with_its_next_extend_and_settles_nothing() {
+fn cancelling_a_task_rejects_its_extends_and_settles() {
     let (mut world, token) = running();
-    let state_now = world.act("a", Action::Cancel).expect("cancelled");
-    assert_eq!(state_now.state, TaskState::Cancelled);
-    assert_eq!(world.act("a", Action::Cancel), Ok(state_now), "sent again");
+    let task_state = world.act("a", Action::Cancel).expect("cancelled");
+    assert_eq!(task_state.state, TaskState::Cancelled);
+    assert_eq!(world.act("a", Action::Cancel), Ok(task_state), "sent again");
     let lost = Rejection::LeaseLost { id: id("a") };
     assert_eq!(world.extend("a", token, 0), Err(lost.clone()));
     for action in [complete(), fail(), SettleAction::Release] {
@@ -52,7 +52,7 @@ fn a_task_that_was_cancelled_by_mistake_runs_again() {
 }
 
 #[test]
-fn the_id_of_a_deleted_task_is_free_and_its_worker_has_nothing() {
+fn deleting_a_task_frees_its_id_and_ends_its_lease() {
     let (mut world, token) = running();
     world.act("a", Action::Delete).expect("deleted");
     assert!(world.get("a").is_none() && world.payloads.is_empty());
@@ -98,7 +98,7 @@ fn act_on_all(world: &mut World, filter: TaskFilter, action: Action) -> Vec<u64>
 }
 
 #[test]
-fn all_failures_of_a_day_run_again_so_many_in_one_entry() {
+fn bulk_retry_filters_by_time_and_is_limited_per_entry() {
     let mut world = World::at_level_2(Limits {
         tick_items_max: 2,
         ..Limits::default()
@@ -127,7 +127,7 @@ fn all_failures_of_a_day_run_again_so_many_in_one_entry() {
         finished_before_ms: 0,
         after_seq: 0,
     };
-    // The filter leaves out t4, which was completed, and t8, which is of another kind.
+    // The filter excludes t4, which is completed, and t8, which has another kind.
     let counts = act_on_all(&mut world, failures.clone(), Action::Run);
     assert_eq!(counts, [2, 2, 0]);
     assert_eq!(act_on_all(&mut world, failures.clone(), Action::Run), [0]);

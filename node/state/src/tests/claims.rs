@@ -1,4 +1,4 @@
-//! Claim: order, bounds, and the retry that gets the same tasks.
+//! Claims: order, limits and idempotent retries.
 
 use super::*;
 use limits::{ANSWER_BYTES_MAX, BATCH_ITEMS_MAX, CLAIM_BYTES_MAX, ERROR_BYTES_MAX};
@@ -46,7 +46,7 @@ fn queues_are_tried_in_the_order_named() {
 }
 
 #[test]
-fn bytes_bound_a_claim_but_one_task_is_always_given() {
+fn a_claim_respects_its_byte_limit_but_gets_at_least_one_task() {
     let mut world = World::new();
     world.create("q", vec![task("four"), task("five5"), task("x")]);
     let bounded = |claim_id: &str, bytes_max: u64| Claim {
@@ -116,7 +116,7 @@ fn the_retry_of_a_claim_gets_the_same_tasks_with_the_same_tokens_in_the_same_ord
 }
 
 #[test]
-fn claim_ids_of_two_namespaces_do_not_meet() {
+fn claim_ids_are_scoped_to_a_namespace() {
     let mut world = World::new();
     world.create("q", vec![task("a")]);
     assert_eq!(world.claim(claim_of(&["q"], "c", 1)).len(), 1);
@@ -131,7 +131,7 @@ fn claim_ids_of_two_namespaces_do_not_meet() {
 }
 
 #[test]
-fn tokens_of_a_task_only_grow_also_with_a_new_incarnation() {
+fn lease_tokens_increase_across_incarnations() {
     let mut world = World::new();
     world.create("q", vec![task("a")]);
     let mut last = Token(0);
@@ -152,7 +152,7 @@ fn tokens_of_a_task_only_grow_also_with_a_new_incarnation() {
 }
 
 #[test]
-fn queues_that_got_a_task_are_told_once() {
+fn ready_queues_are_reported_once() {
     let mut world = World::new();
     world.create("q", vec![task("a"), task("b")]);
     assert_eq!(world.state.take_ready_queues(), [(name("ns"), name("q"))]);
@@ -167,7 +167,7 @@ fn queues_that_got_a_task_are_told_once() {
 }
 
 #[test]
-fn a_claim_takes_no_more_than_an_answer_holds_with_its_texts() {
+fn a_claim_counts_text_fields_against_the_response_limit() {
     let mut world = World::new();
     let error = "e".repeat(ERROR_BYTES_MAX);
     let ids: Vec<String> = (0..BATCH_ITEMS_MAX).map(|n| format!("t{n:04}")).collect();
@@ -196,9 +196,9 @@ fn a_claim_takes_no_more_than_an_answer_holds_with_its_texts() {
     assert!(bytes <= ANSWER_BYTES_MAX, "{bytes}");
 }
 
-/// "Available longest" comes first: up to feature level 4, a worker that gave a task back got the same one again.
+/// Up to feature level 4, a worker that released a task got the same one again.
 #[test]
-fn a_task_that_comes_back_stands_behind_those_that_wait() {
+fn a_released_task_goes_to_the_back_of_the_queue() {
     for (level, next) in [(4, "t1"), (5, "t2")] {
         let mut world = World::at_level(level, Limits::default());
         world.create("q", vec![task("t1"), task("t2")]);
@@ -214,28 +214,28 @@ fn a_task_that_comes_back_stands_behind_those_that_wait() {
 }
 
 #[test]
-fn old_tasks_that_run_again_and_times_that_are_past_do_not_overtake() {
+fn retried_and_overdue_tasks_do_not_jump_the_queue() {
     let mut world = World::at_level(5, Limits::default());
     world.create("q", vec![task("old")]);
     world.act("old", Action::Cancel).expect("it waits");
     world.pass(60_000);
-    let history = NewTask {
+    let overdue = NewTask {
         not_before_ms: world.wall_time_ms - 50_000,
         ..task("past")
     };
-    world.create("q", vec![task("waits"), history.clone()]);
+    world.create("q", vec![task("waits"), overdue.clone()]);
     world.pass(1_000);
     world.act("old", Action::Run).expect("it was cancelled");
     world.check();
     let claimed = world.claim(claim_of(&["q"], "c1", 9));
     let ids: Vec<String> = claimed.iter().map(|one| one.task.id.to_string()).collect();
     assert_eq!(ids, ["waits", "past", "old"]);
-    let again = world.create("q", vec![history]).remove(0);
+    let again = world.create("q", vec![overdue]).remove(0);
     assert!(again.expect("the same task").existed);
 }
 
 #[test]
-fn an_extend_without_a_length_gives_as_much_as_the_claim() {
+fn an_extend_defaults_to_the_duration_of_the_claim() {
     let mut world = World::at_level(5, Limits::default());
     world.create("q", vec![task("t1")]);
     let claim = Claim {
@@ -250,7 +250,7 @@ fn an_extend_without_a_length_gives_as_much_as_the_claim() {
 }
 
 #[test]
-fn a_task_whose_lease_has_ended_since_its_claim_is_not_shown_to_the_worker() {
+fn a_claimed_task_is_omitted_if_its_lease_has_already_ended() {
     let mut world = World::at_level_2(Limits::default());
     world.create("q", vec![task("a")]);
     let Outcome::Claimed(first) = world.one(Command::Claim(claim_of(&["q"], "c", 1))) else {

@@ -1,4 +1,4 @@
-//! Time: leases on one clock, everything else on the other, and a limit for each entry.
+//! Timers: lease time, wall time, and the limit on work per entry.
 
 use super::*;
 use crate::commands::FatalError;
@@ -19,7 +19,7 @@ fn clocks_never_go_back() {
 }
 
 #[test]
-fn a_lease_runs_out_by_lease_time_whatever_the_wall_says() {
+fn leases_expire_by_lease_time_not_wall_time() {
     let mut world = World::new();
     world.create("q", vec![task("a")]);
     let token = world.claim(claim_of(&["q"], "c", 1)).remove(0).token;
@@ -42,7 +42,7 @@ fn a_lease_runs_out_by_lease_time_whatever_the_wall_says() {
 }
 
 #[test]
-fn five_leases_that_run_out_discard_a_task_with_that_reason() {
+fn five_lease_expirations_discard_a_task() {
     let mut world = World::new();
     world.create("q", vec![task("a")]);
     for round in 0..5 {
@@ -66,7 +66,7 @@ fn five_leases_that_run_out_discard_a_task_with_that_reason() {
 }
 
 #[test]
-fn one_entry_moves_a_bounded_number_and_the_next_deadline_says_there_is_more() {
+fn timer_work_per_entry_is_limited_and_the_rest_stays_due() {
     let mut world = World::with(Limits {
         tick_items_max: 2,
         ..Limits::default()
@@ -91,7 +91,7 @@ fn one_entry_moves_a_bounded_number_and_the_next_deadline_says_there_is_more() {
 }
 
 #[test]
-fn finished_rows_go_by_age_and_by_the_count_of_their_queue() {
+fn finished_tasks_are_deleted_by_age_and_count() {
     let mut world = World::with(Limits {
         finished_rows_max: 2,
         ..Limits::default()
@@ -123,7 +123,7 @@ fn finished_rows_go_by_age_and_by_the_count_of_their_queue() {
 }
 
 #[test]
-fn an_entry_of_a_level_that_this_build_does_not_know_is_refused_whole() {
+fn an_entry_with_an_unsupported_level_is_not_applied() {
     let mut world = World::new();
     let known = FEATURE_LEVEL;
     assert_eq!(world.apply(vec![Command::SetLevel(known)]), [Outcome::Done]);

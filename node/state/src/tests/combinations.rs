@@ -1,4 +1,4 @@
-//! Queue features in combination: the smallest history of each bug that was found there, and queue length limits.
+//! Queue features in combination, and queue length limits.
 
 use taskstore_api::v1::{self, QueueRules};
 

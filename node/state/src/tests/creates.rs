@@ -1,4 +1,4 @@
-//! Create: once by id, refused when old or full.
+//! Creates: idempotency, expired ids and store limits.
 
 use super::*;
 use crate::commands::CreateRequest;
@@ -6,7 +6,7 @@ use crate::model::{Rejection, TaskOptions};
 use crate::store::OtherEffects;
 
 #[test]
-fn a_namespace_and_a_queue_come_into_being_with_their_first_task() {
+fn namespaces_and_queues_are_created_on_first_use() {
     let mut world = World::new();
     assert!(
         world
@@ -71,7 +71,7 @@ fn another_payload_under_the_same_id_is_a_duplicate() {
 }
 
 #[test]
-fn a_uuid_of_yesterday_is_refused_unless_its_row_is_still_there() {
+fn an_old_uuid_is_rejected_unless_its_task_still_exists() {
     let mut world = World::new();
     let ms = START_MS - 24 * 3_600_000;
     let uuid = |ms: u64| {
@@ -107,7 +107,7 @@ fn a_uuid_of_yesterday_is_refused_unless_its_row_is_still_there() {
 }
 
 #[test]
-fn a_full_store_refuses_creates_and_names_the_bound_and_still_settles() {
+fn a_full_store_rejects_creates_but_still_settles() {
     let bounds = Limits {
         payloads_bytes_max: 10,
         ..Limits::default()
@@ -133,7 +133,7 @@ fn a_full_store_refuses_creates_and_names_the_bound_and_still_settles() {
 }
 
 #[test]
-fn what_is_done_gives_way_to_what_is_to_be_done() {
+fn finished_tasks_are_evicted_for_new_ones() {
     let few_rows = Limits {
         task_rows_max: 16,
         ..Limits::default()
@@ -150,7 +150,7 @@ fn what_is_done_gives_way_to_what_is_to_be_done() {
             created.expect("older ones that are done have made room");
             let token = world.claim(claim_of(&[queue], &id, 1)).remove(0).token;
             world.settle(&id, token, complete()).expect("settled");
-            // A worker that had no answer asks again within a minute, and finds what was done.
+            // A worker that lost its response retries within a minute, and must find the result.
             let again = world.settle(&id, token, complete());
             again.expect("its row is there");
             world.pass(10_000);
@@ -166,7 +166,7 @@ fn what_is_done_gives_way_to_what_is_to_be_done() {
 }
 
 #[test]
-fn rows_queues_and_results_have_bounds_too() {
+fn tasks_queues_and_results_are_limited() {
     let mut rows = World::with(Limits {
         task_rows_max: 1,
         ..Limits::default()
@@ -206,9 +206,9 @@ fn rows_queues_and_results_have_bounds_too() {
         .expect("the result went with its row");
 }
 
-/// An atomic write will check all that it does before it does the first of it.
+/// A transaction checks all of its creates before it applies the first.
 #[test]
-fn creates_that_were_checked_together_share_the_queue_that_the_first_of_them_makes() {
+fn creates_planned_together_share_their_new_queue() {
     let mut world = World::new();
     world.create("other", vec![task("before")]);
     let (namespace, queue) = (name("ns"), name("q"));
@@ -218,9 +218,9 @@ fn creates_that_were_checked_together_share_the_queue_that_the_first_of_them_mak
             namespace: &namespace,
             queue: &queue,
             task: task(text),
-            extras: TaskOptions::default(),
+            options: TaskOptions::default(),
             ignores_options: false,
-            together: &OtherEffects::default(),
+            other_effects: &OtherEffects::default(),
         };
         create.check(&world.state).expect("there is room")
     };

@@ -1,4 +1,4 @@
-//! Labels, limits of time, progress, carried fields, and groups whose tasks keep their order.
+//! Labels, timeouts, expiration, progress, carried fields and FIFO groups.
 
 use prost::Message;
 use taskstore_api::v1;
@@ -40,7 +40,7 @@ fn claimed(world: &mut World, claim_id: &str) -> Vec<String> {
         .collect()
 }
 
-/// A member that did not know the field has taken the task, and this version reads the log.
+/// A member that did not know the field accepted the task, and this version reads the log.
 #[test]
 fn a_carried_field_that_does_not_fit_its_type_is_read_from_log_and_rows() {
     let mut no_text = Vec::new();
@@ -53,7 +53,7 @@ fn a_carried_field_that_does_not_fit_its_type_is_read_from_log_and_rows() {
     let create = Command::CreateTasks(CreateTasks {
         namespace: name("ns"),
         queue: name("q"),
-        tasks: vec![Creation::of_message(task, message.into())],
+        tasks: vec![Creation::from_message(task, message.into())],
     });
     let mut world = world();
     world.one(postcard::from_bytes(&create.encode()).unwrap());
@@ -62,12 +62,12 @@ fn a_carried_field_that_does_not_fit_its_type_is_read_from_log_and_rows() {
 }
 
 #[test]
-fn carried_fields_come_back_and_a_retry_may_have_others() {
+fn carried_fields_round_trip_and_may_differ_in_a_retry() {
     let mut world = world();
     let traced = |parent: &str| v1::NewTask {
         traceparent: parent.into(),
         labels: vec!["customer=7".into()],
-        // Fields with a place of their own are no details.
+        // Fields that are stored elsewhere are not details.
         kind: "other".into(),
         ..v1::NewTask::default()
     };
@@ -131,7 +131,7 @@ fn tasks_are_listed_and_cancelled_by_their_labels() {
 }
 
 #[test]
-fn an_attempt_that_takes_too_long_has_failed_however_often_it_is_extended() {
+fn an_attempt_times_out_despite_extends() {
     let mut world = world();
     let limited = v1::NewTask {
         run_ms_max: 50_000,
@@ -169,7 +169,7 @@ fn an_attempt_that_takes_too_long_has_failed_however_often_it_is_extended() {
 }
 
 #[test]
-fn a_task_that_nobody_has_started_in_time_is_discarded_by_the_claim_that_finds_it() {
+fn an_expired_task_is_discarded_by_the_claim_that_finds_it() {
     let mut world = world();
     let until = |ms| v1::NewTask {
         start_by_ms: START_MS + ms,
@@ -211,7 +211,7 @@ fn progress_outlives_a_crash_and_goes_to_the_next_attempt() {
 }
 
 #[test]
-fn an_ordered_group_runs_one_by_one_and_a_failed_task_keeps_its_place() {
+fn a_fifo_group_runs_serially_and_a_failed_task_keeps_its_position() {
     let mut world = world();
     let ordered = |ordered| {
         let rules = v1::QueueRules {

@@ -1,4 +1,4 @@
-//! The last errors of a task with their times, from feature level 4 on.
+//! Error histories, from feature level 4 on.
 
 use prost::Message;
 
@@ -29,7 +29,7 @@ fn failure(error: &str) -> SettleAction {
     }
 }
 
-/// Lets a second pass, and ends an attempt of the only task that is available.
+/// Advances one second, and ends an attempt of the only available task.
 fn end(world: &mut World, text: &str, action: SettleAction) {
     world.pass(1_000);
     let claim = claim_of(&["q"], &format!("c{}", world.index), 1);
@@ -62,7 +62,7 @@ fn a_task_shows_its_last_five_errors_with_their_times_also_after_a_restart() {
 }
 
 #[test]
-fn errors_stay_when_a_task_runs_again_or_is_completed_and_go_with_it() {
+fn errors_survive_retry_and_completion_until_the_task_is_deleted() {
     let mut world = world();
     create(&mut world, "a");
     end(&mut world, "a", failure("no"));
@@ -81,7 +81,7 @@ fn errors_stay_when_a_task_runs_again_or_is_completed_and_go_with_it() {
 }
 
 #[test]
-fn nothing_is_written_before_the_level_that_knows_it() {
+fn no_error_history_is_stored_below_its_feature_level() {
     let mut world = World::at_level(3, Limits::default());
     create(&mut world, "a");
     for error in ["first", "second"] {
@@ -96,7 +96,7 @@ fn nothing_is_written_before_the_level_that_knows_it() {
 }
 
 #[test]
-fn a_lease_that_runs_out_has_no_error_unless_it_was_the_last() {
+fn only_the_final_lease_expiration_records_an_error() {
     let mut world = world();
     create(&mut world, "a");
     end(&mut world, "a", failure("no"));
@@ -113,7 +113,7 @@ fn a_lease_that_runs_out_has_no_error_unless_it_was_the_last() {
 }
 
 #[test]
-fn earlier_errors_are_cut_between_two_letters() {
+fn earlier_errors_are_truncated_at_a_character_boundary() {
     let mut world = world();
     create(&mut world, "a");
     let long = format!("-{}", "ä".repeat(1_000));
@@ -144,7 +144,7 @@ fn the_oldest_tasks_lose_their_errors_in_a_store_that_has_too_many() {
 }
 
 #[test]
-fn a_claim_takes_no_more_than_an_answer_holds_with_all_errors() {
+fn a_claim_counts_error_histories_against_the_response_limit() {
     let mut world = world();
     let ids: Vec<String> = (0..BATCH_ITEMS_MAX).map(|n| format!("t{n:04}")).collect();
     world.create("q", ids.iter().map(|id| task(id)).collect());

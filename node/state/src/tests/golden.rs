@@ -1,5 +1,5 @@
-//! The bytes of everything the log carries and a snapshot keeps. A difference here means that members of
-//! two versions would not understand each other: append, raise the feature level, never edit a line.
+//! Pins the encodings of the log and snapshots. Any difference breaks compatibility between versions: append lines and
+//! raise the feature level, but never edit a line.
 
 use std::sync::Arc;
 
@@ -99,7 +99,7 @@ fn row(phase: Phase) -> TaskRow {
 }
 
 #[test]
-fn encodings_are_the_bytes_that_were_agreed_on() {
+fn encodings_match_the_golden_file() {
     let mut golden = Golden::default();
     let settle = |action: SettleAction| {
         Command::Settle(vec![Settle {
@@ -193,13 +193,18 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
         ("reserved", Outcome::Reserved(Ok(vec![4, 5]))),
         (
             "rejected",
-            Outcome::Created(rejections.iter().map(|(_, why)| Err(why.clone())).collect()),
+            Outcome::Created(
+                rejections
+                    .iter()
+                    .map(|(_, rejection)| Err(rejection.clone()))
+                    .collect(),
+            ),
         ),
     ];
     for (what, outcome) in outcomes {
         let what = format!("outcome/{what}");
         if let Outcome::Claimed(_) = outcome {
-            // This outcome keeps its number. Its tasks travel in the answer to a claim alone, in this form.
+            // This outcome keeps its tag. Its tasks are sent only in the response to a claim, in this form.
             let number = postcard::to_stdvec(&outcome).unwrap()[0];
             let claimed = Claimed {
                 task: view(),
@@ -234,7 +239,7 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
             claim_id: "c".into(),
             worker: "w".into(),
         }),
-        place: 3,
+        position: 3,
     };
     let completed = Completion {
         finished_ms: WallTime(1),
@@ -355,7 +360,7 @@ fn level_2(golden: &mut Golden, first: Meta) {
     golden.line("2/key", key);
     golden.line(
         "2/row/replaced",
-        row(Phase::CancelledForAnother {
+        row(Phase::Replaced {
             finished_ms: WallTime(1),
         }),
     );
@@ -386,7 +391,7 @@ fn level_2(golden: &mut Golden, first: Meta) {
     );
     golden.line(
         "2/row/delayed",
-        row(Phase::RetryableLater {
+        row(Phase::Backoff {
             until_ms: DelayTime(1),
         }),
     );
@@ -427,7 +432,7 @@ fn level_3(golden: &mut Golden) {
         queue: queue.clone(),
         tasks: vec![(new_task(), (None, links.clone()).into()).into()],
     };
-    golden.line("3/command/create-tied", Command::CreateTied(create));
+    golden.line("3/command/create-tied", Command::CreateLinked(create));
     let set = |change| {
         Command::ConfigureQueue(ConfigureQueue {
             namespace: namespace.clone(),
@@ -440,7 +445,7 @@ fn level_3(golden: &mut Golden) {
         set(SettingsChange::Settings(rules.clone())),
     );
     golden.line("3/command/pause", set(SettingsChange::Paused(true)));
-    let effect = Effect::CreateTied(CreateEffect {
+    let effect = Effect::CreateLinked(CreateEffect {
         queue: queue.clone(),
         new: (new_task(), (None, links).into()).into(),
     });
@@ -478,7 +483,7 @@ fn level_3(golden: &mut Golden) {
         group: "g".into(),
         turn: Turn {
             revision: 300,
-            place: 2,
+            position: 2,
         },
     };
     golden.line("3/turn", turn);
@@ -520,7 +525,7 @@ fn level_5(golden: &mut Golden) {
     golden.line("5/limits", limits);
     let at_limit = Rejection::AtLimit {
         limit: LimitKind::Tasks,
-        most: 300,
+        max: 300,
     };
     golden.line("5/rejection/at-limit", at_limit);
     let changed = [
@@ -534,7 +539,7 @@ fn level_5(golden: &mut Golden) {
     }
     golden.line(
         "5/row/in-line",
-        row(Phase::AvailableInLine {
+        row(Phase::Requeued {
             since_ms: WallTime(300),
         }),
     );
@@ -542,7 +547,7 @@ fn level_5(golden: &mut Golden) {
     let running = RunningLease {
         deadline_ms: LeaseTime(300),
         holder: Arc::default(),
-        place: 2,
+        position: 2,
     };
     golden.line("5/row/running-for", row(Phase::RunningFor(running, 600)));
     let meta = Meta {
@@ -559,7 +564,7 @@ fn level_5(golden: &mut Golden) {
         ..v1::NewTask::default()
     };
     let new = creation("t2", fields);
-    let details = new.extras.details.clone();
+    let details = new.options.details.clone();
     let effect = CreateEffect {
         queue: name("q"),
         new: new.clone(),
@@ -627,7 +632,7 @@ fn access(golden: &mut Golden) {
     golden.line("5/command/called", Command::WithCaller(called));
     let denial = Denial {
         caller: token,
-        right: Permission::Work,
+        permission: Permission::Work,
         scope: Scope::Queue(name("ns"), name("q")),
     };
     let refused = Rejection::NotAllowed(Box::new(denial));
@@ -642,7 +647,7 @@ fn access(golden: &mut Golden) {
 }
 
 #[test]
-fn every_command_is_read_back_as_it_was() {
+fn every_command_round_trips() {
     let entry = Entry {
         lease_time_ms: 1,
         wall_time_ms: 2,

@@ -1,4 +1,4 @@
-//! Ids: their text comes back as it was, whatever form it is kept in, and hashes never decide which is which.
+//! Ids keep their exact text in every representation, and hash collisions do not confuse them.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasherDefault, Hasher};
@@ -42,7 +42,7 @@ fn an_id_keeps_its_exact_text_also_when_it_looks_like_a_uuid() {
 }
 
 #[test]
-fn a_task_id_is_any_text_of_a_line_and_bounded_in_bytes() {
+fn a_task_id_is_a_single_line_with_a_byte_limit() {
     for text in [
         " ",
         ".",
@@ -56,18 +56,15 @@ fn a_task_id_is_any_text_of_a_line_and_bounded_in_bytes() {
     }
     assert!(TaskId::parse(&"é".repeat(64)).is_ok());
     let refused = |text: &str| TaskId::parse(text).unwrap_err().to_string();
-    assert_eq!(
-        refused(&"é".repeat(65)),
-        "must be 1 to 128 bytes, and has 130"
-    );
-    assert_eq!(refused(""), "must be 1 to 128 bytes, and has 0");
+    assert_eq!(refused(&"é".repeat(65)), "must be 1 to 128 bytes, got 130");
+    assert_eq!(refused(""), "must be 1 to 128 bytes, got 0");
     for text in ["a\nb", "\0", "\u{7f}", "\u{85}"] {
         assert_eq!(refused(text), "must not contain control characters");
     }
 }
 
 #[test]
-fn a_name_has_letters_digits_and_three_signs() {
+fn names_allow_letters_digits_and_three_symbols() {
     for text in [
         "mail",
         "Mail_EU.v2",
@@ -96,7 +93,7 @@ fn a_name_has_letters_digits_and_three_signs() {
 }
 
 #[test]
-fn the_age_of_a_uuid_is_told_in_either_case_and_of_nothing_else() {
+fn only_uuids_have_an_age_in_either_case() {
     let mut world = World::new();
     world.wall_time_ms = START_MS + 30 * 86_400_000;
     let mut is_too_old = |text: &str| {
@@ -115,7 +112,7 @@ fn the_age_of_a_uuid_is_told_in_either_case_and_of_nothing_else() {
 }
 
 #[test]
-fn tasks_whose_ids_have_the_same_hash_are_told_apart() {
+fn hash_collisions_between_ids_are_resolved() {
     #[derive(Default)]
     struct Same;
     impl Hasher for Same {
@@ -149,7 +146,7 @@ fn tasks_whose_ids_have_the_same_hash_are_told_apart() {
     assert_eq!(ids.len(), kept.len());
 }
 
-/// Slots keep 24 bits of a hash, so among this many ids some are alike.
+/// The index keeps 24 bits of each hash, so this many ids include collisions.
 #[test]
 fn every_one_of_many_tasks_is_found_by_its_id_in_its_namespace() {
     let mut world = World::new();

@@ -1,4 +1,4 @@
-//! Groups that take turns, and tasks that wait for others.
+//! Fair queuing and dependencies.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ impl World {
             queue: name("q"),
             tasks: tasks.collect(),
         };
-        let outcome = self.one(Command::CreateTied(create));
+        let outcome = self.one(Command::CreateLinked(create));
         self.check();
         match outcome {
             Outcome::Created(results) => results,
@@ -62,7 +62,7 @@ impl World {
 }
 
 #[test]
-fn a_flood_of_one_group_does_not_hold_up_another() {
+fn a_flood_in_one_group_does_not_starve_another() {
     let mut world = world();
     world.group("a", 100);
     assert_eq!(world.next("c1", 3), "a1 a2 a3");
@@ -75,16 +75,16 @@ fn a_flood_of_one_group_does_not_hold_up_another() {
 
 /// There may be millions of tasks in groups.
 #[test]
-fn tasks_of_a_group_keep_its_name_once() {
+fn group_names_are_interned() {
     let mut world = world();
     world.group("a", 2);
     let names = [1, 2].map(|seq| world.state.group(Seq(seq)).unwrap());
     assert!(Arc::ptr_eq(names[0], names[1]));
 }
 
-/// A group that always has one task more, created as soon as the last is done, leaves the others their turn.
+/// A group that creates its next task as soon as one finishes does not starve the others.
 #[test]
-fn a_group_that_comes_back_stands_behind_those_that_wait() {
+fn a_returning_group_joins_the_back_of_the_rotation() {
     let mut world = world();
     world.group("a", 9);
     world.group("b", 1);
@@ -101,7 +101,7 @@ fn a_group_that_comes_back_stands_behind_those_that_wait() {
 }
 
 #[test]
-fn a_group_runs_as_many_tasks_as_it_may_and_others_go_on() {
+fn a_group_at_its_concurrency_limit_does_not_block_others() {
     let mut world = world();
     let rules = QueueRules {
         group_running_max: 2,
@@ -131,7 +131,7 @@ fn a_group_runs_as_many_tasks_as_it_may_and_others_go_on() {
 }
 
 #[test]
-fn groups_enter_and_leave_the_line_with_a_new_limit() {
+fn changing_the_group_limit_updates_the_rotation() {
     let mut world = world();
     world.group("a", 4);
     world.group("b", 2);
@@ -166,7 +166,7 @@ fn a_parent_waits_for_all_its_children_and_sees_how_many_failed() {
     assert!(world.tied(&report).iter().all(Result::is_ok));
     assert_eq!(world.state_of("report"), TaskState::Pending);
     assert_eq!(world.next("c1", 9), "p1 p2 p3");
-    // Sent again, the call changes nothing.
+    // A retry changes nothing.
     assert!(
         world
             .tied(&report)
@@ -176,12 +176,12 @@ fn a_parent_waits_for_all_its_children_and_sees_how_many_failed() {
     );
     world.end("p1", complete());
     world.end("p2", discard());
-    // A child that is run again has counted.
+    // A retried child has already been counted.
     world.act("p2", Action::Run).unwrap();
     assert_eq!(world.next("c2", 1), "p2");
     world.end("p2", complete());
     assert_eq!(world.state_of("report"), TaskState::Pending);
-    // Whoever still waits can get more children.
+    // A pending parent accepts more children.
     assert!(world.tied(&[("p4", "", "report")])[0].is_ok());
     world.act("p4", Action::Delete).unwrap();
     world.end("p3", complete());
@@ -222,7 +222,7 @@ fn a_parent_waits_again_for_children_that_run_again_before_it_has_started() {
         (more.children, more.children_failed)
     };
     assert_eq!(children(&world), (0, 1));
-    // The report has started, so it waits no more.
+    // The report has started, so it no longer waits.
     assert_eq!(world.next("c3", 9), "report");
     world.act("p1", Action::Run).unwrap();
     assert_eq!(world.state_of("report"), TaskState::Running);
@@ -243,7 +243,7 @@ fn a_chain_runs_in_its_order_and_a_cancelled_parent_stays_so() {
     world.tied(&[("late", "", ""), ("early", "", "late")]);
     world.act("late", Action::Cancel).unwrap();
     assert_eq!(world.next("c9", 9), "early");
-    // Run again, the parent waits as before.
+    // A retried parent waits again.
     world.act("late", Action::Run).unwrap();
     assert_eq!(world.state_of("late"), TaskState::Pending);
     world.act("late", Action::Cancel).unwrap();
@@ -266,7 +266,7 @@ fn a_parent_that_its_own_child_replaces_stays_cancelled() {
         ..Links::default()
     };
     let create = |tasks| {
-        Command::CreateTied(CreateTasks {
+        Command::CreateLinked(CreateTasks {
             namespace: name("ns"),
             queue: name("q"),
             tasks,
@@ -287,7 +287,7 @@ fn a_parent_that_its_own_child_replaces_stays_cancelled() {
 }
 
 #[test]
-fn a_create_without_ties_of_a_task_that_has_some_is_a_duplicate() {
+fn a_create_that_omits_existing_links_is_a_duplicate() {
     for level in [3, 4] {
         let mut world = World::at_level(level, Limits::default());
         let tied = [
@@ -329,7 +329,7 @@ fn a_child_that_is_completed_late_has_not_failed() {
         world.tied(&[("parent", "", ""), ("child", "", "parent")]);
         for round in 0..5 {
             assert_eq!(world.next(&format!("c{round}"), 1), "child");
-            // The lease runs out, and the wait after it.
+            // The lease expires, and then the backoff ends.
             world.pass(30_000);
             world.pass(60_000);
         }

@@ -1,4 +1,4 @@
-//! Member numbers: never the same twice.
+//! Member ids are never reused.
 
 use super::*;
 use crate::commands::ReserveMembers;
@@ -25,7 +25,7 @@ fn reserve(
 }
 
 #[test]
-fn numbers_only_grow_and_the_same_operation_gets_the_same() {
+fn member_ids_increase_and_reservations_are_idempotent() {
     let mut world = World::new();
     assert_eq!(reserve(&mut world, "a", 2, 3), Ok(vec![4, 5]));
     assert_eq!(reserve(&mut world, "b", 1, 0), Ok(vec![6]));
@@ -43,7 +43,7 @@ fn numbers_only_grow_and_the_same_operation_gets_the_same() {
 }
 
 #[test]
-fn a_number_that_a_configuration_has_held_is_never_given_again() {
+fn an_id_from_a_configuration_is_never_reused() {
     let mut world = World::new();
     world.state.note_members([3, 5, 4]);
     world.state.note_members([1, 2, 3]);

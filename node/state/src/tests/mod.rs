@@ -1,4 +1,4 @@
-//! Tests of the rules.
+//! Tests of the state machine.
 
 use bytes::Bytes;
 
@@ -25,18 +25,18 @@ mod details;
 mod errors;
 mod golden;
 mod ids;
+mod incarnations;
 mod links;
 mod members;
 mod model;
-mod names;
+mod namespaces;
 mod queues;
 mod reads;
 mod recorded;
 mod records;
-mod rewrites;
+mod retries;
 mod rows;
-mod runs;
 mod schedules;
 mod settles;
-mod table;
-mod uniques;
+mod transitions;
+mod unique_keys;

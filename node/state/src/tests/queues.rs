@@ -1,4 +1,4 @@
-//! Rules of queues: what each limit allows, and who is woken when it ends.
+//! Queue settings: what each limit allows, and which claims are woken when it lifts.
 
 use taskstore_api::v1::{QueueRules, Wait};
 
@@ -53,7 +53,7 @@ impl World {
 }
 
 #[test]
-fn a_paused_queue_gives_nothing_not_even_what_comes_back() {
+fn a_paused_queue_dispatches_nothing() {
     let mut world = world();
     world.fill(2);
     let first = world.start("c1", 1);
@@ -75,7 +75,7 @@ fn a_paused_queue_gives_nothing_not_even_what_comes_back() {
 }
 
 #[test]
-fn a_limit_counts_tasks_that_run_and_what_ends_one_makes_room() {
+fn the_concurrency_limit_counts_running_tasks() {
     let mut world = world();
     world.rules(QueueRules {
         running_max: 2,
@@ -97,7 +97,7 @@ fn a_limit_counts_tasks_that_run_and_what_ends_one_makes_room() {
         assert_eq!(world.state.take_ready_queues().len(), 1);
         assert_eq!(world.available(), 1, "{how}");
     }
-    // A worker that dies makes room, too.
+    // An expired lease also frees a slot.
     world.start("c3", 9);
     assert_eq!(world.available(), 0);
     world.pass(31_000);
@@ -105,7 +105,7 @@ fn a_limit_counts_tasks_that_run_and_what_ends_one_makes_room() {
 }
 
 #[test]
-fn a_rate_holds_whoever_claims_and_wakes_claims_when_it_allows_more() {
+fn the_rate_limit_spans_claims_and_wakes_them_when_it_lifts() {
     let mut world = world();
     world.rules(QueueRules {
         starts_max: 3,
@@ -140,7 +140,7 @@ fn a_shorter_period_counts_the_tasks_that_have_just_started() {
         let mut world = World::at_level(level, Limits::default());
         world.rules(rate(160_000));
         world.fill(9);
-        // Both start in the first share of the long period.
+        // Both start in the first bucket of the long period.
         assert_eq!(world.start("c1", 1).len(), 1);
         world.pass(9_000);
         assert_eq!(world.start("c2", 1).len(), 1);
@@ -154,7 +154,7 @@ fn a_shorter_period_counts_the_tasks_that_have_just_started() {
 }
 
 #[test]
-fn retries_and_attempts_are_those_of_the_queue_unless_the_task_names_its_own() {
+fn queue_retry_settings_apply_unless_the_task_overrides_them() {
     let mut world = world();
     world.rules(QueueRules {
         attempts_max: 2,
@@ -185,7 +185,7 @@ fn retries_and_attempts_are_those_of_the_queue_unless_the_task_names_its_own() {
         TaskState::Discarded,
         "one crash is enough"
     );
-    // The rules have changed since the create was sent first.
+    // The settings have changed since the create was first sent.
     world.rules(QueueRules::default());
     let again = world.create("q", vec![new("usual", 0)]);
     assert!(
@@ -195,7 +195,7 @@ fn retries_and_attempts_are_those_of_the_queue_unless_the_task_names_its_own() {
 }
 
 #[test]
-fn finished_tasks_are_kept_as_long_and_as_many_as_the_queue_says() {
+fn retention_follows_the_queue_settings() {
     let mut world = world();
     world.fill(4);
     for (id, token) in world.start("c1", 3) {
@@ -231,7 +231,7 @@ fn finished_tasks_are_kept_as_long_and_as_many_as_the_queue_says() {
 }
 
 #[test]
-fn a_queue_can_have_rules_before_its_first_task_and_none_are_kept_for_nothing() {
+fn settings_can_precede_the_first_task_and_defaults_are_not_stored() {
     let mut world = world();
     world.set(SettingsChange::Paused(false));
     assert_eq!(world.state.tables().counts().queues, 0);
@@ -239,11 +239,11 @@ fn a_queue_can_have_rules_before_its_first_task_and_none_are_kept_for_nothing() 
     world.fill(1);
     assert_eq!(world.start("c1", 1), []);
     world.set(SettingsChange::Paused(false));
-    assert!(world.state.tables().rules.is_empty());
+    assert!(world.state.tables().settings.is_empty());
 }
 
 #[test]
-fn a_worker_whose_lease_ran_out_goes_on_unless_another_task_has_its_place() {
+fn a_late_worker_resumes_unless_its_slot_was_taken() {
     let mut world = world();
     world.rules(QueueRules {
         running_max: 1,
@@ -263,7 +263,7 @@ fn a_worker_whose_lease_ran_out_goes_on_unless_another_task_has_its_place() {
 }
 
 #[test]
-fn tasks_that_go_on_in_one_write_keep_to_the_limits_together() {
+fn tasks_resumed_in_one_transaction_share_the_concurrency_limits() {
     let of_queue = QueueRules {
         running_max: 1,
         ..QueueRules::default()
@@ -279,7 +279,7 @@ fn tasks_that_go_on_in_one_write_keep_to_the_limits_together() {
             group: "g".into(),
             parent: None,
         };
-        world.one(Command::CreateTied(CreateTasks {
+        world.one(Command::CreateLinked(CreateTasks {
             namespace: name("ns"),
             queue: name("q"),
             tasks: vec![
@@ -289,7 +289,7 @@ fn tasks_that_go_on_in_one_write_keep_to_the_limits_together() {
         }));
         let extends = ["t1", "t2"].map(|text| {
             let token = world.start(text, 1)[0].1;
-            // The lease runs out.
+            // The lease expires.
             world.pass(31_000);
             Effect::Extend(ExtendLease {
                 held: HeldLease::Task {
@@ -304,7 +304,7 @@ fn tasks_that_go_on_in_one_write_keep_to_the_limits_together() {
             3 => Ok(true),
             _ => Err(WriteRejection {
                 at: Some(WritePart::Effect(1)),
-                why: Rejection::LeaseLost { id: id("t2") },
+                rejection: Rejection::LeaseLost { id: id("t2") },
             }),
         };
         assert_eq!(both.map(|written| written.done), expected, "{rules:?}");
@@ -316,7 +316,7 @@ fn tasks_that_go_on_in_one_write_keep_to_the_limits_together() {
 }
 
 #[test]
-fn a_longest_wait_below_the_usual_first_one_holds() {
+fn a_backoff_maximum_below_the_default_initial_delay_applies() {
     for (level, most_ms) in [(4, 1_100), (5, 220)] {
         let mut world = World::at_level(level, Limits::default());
         world.rules(QueueRules {
@@ -342,7 +342,7 @@ fn one_start_an_hour_is_one_every_hour() {
     });
     world.fill(9);
     assert_eq!(world.start("c0", 9).len(), 1);
-    // A start from before counts for at most a share longer.
+    // An earlier start counts for at most one more bucket.
     world.one(Command::SetLevel(5));
     world.pass(HOUR + HOUR / 16);
     for hour in 1..5 {

@@ -1,4 +1,4 @@
-//! Reads: pages, states, counters.
+//! Lists and statistics.
 
 use super::*;
 use crate::model::TaskState;
@@ -88,7 +88,7 @@ fn the_oldest_available_task_is_found_over_all_priorities() {
 }
 
 #[test]
-fn a_page_ends_before_its_bytes_are_more_than_an_answer_holds() {
+fn a_page_respects_the_response_size_limit() {
     let mut world = World::new();
     let payload = Bytes::from(vec![7; 100 << 10]);
     let large = |n| NewTask {
@@ -148,7 +148,7 @@ fn filter(namespace: Option<&str>, prefix: &str) -> QueueFilter {
     }
 }
 
-/// Returns the names of all queues that a filter lets through, read in pages of `size`.
+/// The names of all queues that match a filter, read in pages of `size`.
 fn queues(world: &World, filter: &QueueFilter, size: usize) -> Vec<String> {
     let (mut from, mut seen) = (QueueCursor::default(), Vec::new());
     loop {
@@ -203,7 +203,7 @@ fn queues_are_listed_by_name_in_pages_of_any_size() {
 }
 
 #[test]
-fn a_survey_names_the_fullest_queues_and_those_that_wait_longest() {
+fn a_survey_selects_the_longest_and_oldest_queues() {
     let mut world = World::new();
     let tasks = |queue: u64, count: u64| (0..count).map(move |n| task(&format!("t{queue}-{n}")));
     for queue in 0..20 {
@@ -211,7 +211,7 @@ fn a_survey_names_the_fullest_queues_and_those_that_wait_longest() {
         world.create(&format!("q{queue:02}"), tasks(queue, count).collect());
         world.wall_time_ms += 1_000;
     }
-    // What a queue has finished does not count.
+    // Finished tasks do not count.
     let claimed = world.claim(claim_of(&["q00"], "c", 1));
     world.settle("t0-0", claimed[0].token, complete()).unwrap();
     let now_ms = START_MS + 60_000;

@@ -1,4 +1,4 @@
-//! How rows are kept: sets and maps against plain ones, and nothing kept that says nothing.
+//! The memory layout of rows, and the compact sets and maps checked against standard ones.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,15 +38,15 @@ fn row(seq: u64) -> TaskRow {
     }
 }
 
-/// A 64-bit malloc gives 136 bytes to who asks for 121 to 136; the counts of an `Arc` take 16.
+/// 64-bit malloc rounds 121 to 136 bytes up to 136, and an `Arc`'s counters take 16.
 #[test]
-fn a_row_fits_into_its_piece_of_the_heap() {
+fn a_row_fits_its_allocator_size_class() {
     assert_eq!(size_of::<TaskRow>(), 120);
     assert_eq!(size_of::<History>(), 88);
 }
 
 #[test]
-fn a_row_is_read_back_as_it_was() {
+fn a_row_round_trips() {
     let completed = Completion {
         finished_ms: WallTime(9),
         result: b"r".to_vec().into(),
@@ -61,7 +61,7 @@ fn a_row_is_read_back_as_it_was() {
         Phase::AvailableAgain {
             since_ms: WallTime(7),
         },
-        Phase::RetryableLater {
+        Phase::Backoff {
             until_ms: DelayTime(7),
         },
         Phase::DiscardedWithPayload {
@@ -86,10 +86,10 @@ fn a_row_is_read_back_as_it_was() {
 }
 
 #[test]
-fn a_row_that_nobody_can_have_created_is_refused() {
+fn an_impossible_row_is_rejected() {
     let good = postcard::to_stdvec(&row(3)).expect("plain values");
     assert!(postcard::from_bytes::<TaskRow>(&good).is_ok());
-    // Seq, queue, id, kind, content type, priority and not_before stand before the lease of 1.
+    // Seq, queue, id, kind, content type, priority and not_before precede the lease of 1.
     let lease_at = 1 + 1 + 3 + 5 + 1 + 1 + 1;
     assert_eq!(good[lease_at..=lease_at + 1], [1, 1]);
     let long_lease = [
@@ -107,7 +107,7 @@ fn a_row_that_nobody_can_have_created_is_refused() {
 }
 
 #[test]
-fn rows_whose_times_of_creation_go_back_are_no_state() {
+fn decreasing_creation_times_are_an_invalid_snapshot() {
     let meta = Meta {
         last_seq: 9,
         ..Meta::default()
@@ -196,7 +196,7 @@ fn the_oldest_available_task_is_found_with_and_without_a_time_of_its_own() {
 
 proptest! {
     #[test]
-    fn a_set_of_numbers_is_a_set_of_numbers(
+    fn seq_set_behaves_like_a_set(
         steps in prop::collection::vec((any::<bool>(), 0..300u64), 0..200), first in 0..310u64
     ) {
         let (mut set, mut plain) = (SeqSet::default(), BTreeSet::new());
@@ -215,7 +215,7 @@ proptest! {
     }
 
     #[test]
-    fn rows_are_a_map_whose_copies_stay_as_they_were(
+    fn task_table_behaves_like_a_persistent_map(
         steps in prop::collection::vec((0..4u8, 0..60u64), 0..120)
     ) {
         let (mut rows, mut plain) = (TaskTable::default(), BTreeMap::new());

@@ -1,4 +1,4 @@
-//! Schedules: each tick once, whatever the leaders propose.
+//! Each tick of a schedule takes effect once, whatever the leaders propose.
 
 use prost::Message;
 use taskstore_api::v1;
@@ -17,7 +17,7 @@ fn world(bounds: Limits) -> World {
     world
 }
 
-/// A schedule of every hour, whose tasks have this payload.
+/// An hourly schedule whose tasks have this payload.
 fn hourly(payload: &str) -> v1::Schedule {
     let task = v1::NewTask {
         payload: payload.to_owned().into(),
@@ -40,7 +40,7 @@ fn set(name: &str, schedule: v1::Schedule, next_ms: u64) -> Command {
     }))
 }
 
-/// What a leader proposes that has seen this row.
+/// The tick that a leader would propose for this row.
 fn tick(row: &ScheduleRow, next_ms: u64) -> ScheduleTick {
     let task = NewTask {
         id: row.task_id(row.next_ms),
@@ -154,7 +154,7 @@ fn a_schedule_keeps_its_next_tick_unless_its_times_change() {
 }
 
 #[test]
-fn a_tick_whose_id_or_unique_key_another_task_has_is_only_noted() {
+fn a_tick_with_a_taken_id_or_unique_key_only_advances_the_schedule() {
     let mut world = world(Limits::default());
     let first_ms = START_MS + HOUR;
     let row = world
@@ -172,7 +172,7 @@ fn a_tick_whose_id_or_unique_key_another_task_has_is_only_noted() {
     };
     world.create_unique("u", unique.clone()).expect("created");
     let mut second = tick(&row, first_ms + 2 * HOUR);
-    second.create.tasks[0].extras = Some(unique).into();
+    second.create.tasks[0].options = Some(unique).into();
     world.ticks(&[second]);
     let row = world.row("s");
     assert_eq!((row.next_ms.0, row.last_ms.0), (first_ms + 2 * HOUR, 0));
@@ -205,9 +205,9 @@ fn a_full_store_creates_the_task_of_a_tick_once_there_is_room() {
     assert!(world.get(&format!("s-{first_ms}")).is_some());
 }
 
-/// The leader computes the next tick from_start then.
+/// The leader then recomputes the next tick.
 #[test]
-fn a_schedule_is_looked_at_in_time_after_a_clock_that_was_a_year_ahead() {
+fn a_schedule_is_checked_on_time_after_the_clock_was_a_year_ahead() {
     let mut world = world(Limits::default());
     let year = 365 * 24 * HOUR;
     world.wall_time_ms += year;
@@ -217,9 +217,9 @@ fn a_schedule_is_looked_at_in_time_after_a_clock_that_was_a_year_ahead() {
     world.tick();
     let due = world.state.next_deadlines().schedule_ms;
     assert_eq!(due, Some(WallTime(world.wall_time_ms + HOUR)));
-    let looked_at = |wall_ms| world.state.due_schedules(wall_ms, 9, 9).len();
+    let scanned = |wall_ms| world.state.due_schedules(wall_ms, 9, 9).len();
     let now_ms = world.wall_time_ms;
-    assert_eq!([now_ms, now_ms + HOUR].map(looked_at), [0, 1]);
+    assert_eq!([now_ms, now_ms + HOUR].map(scanned), [0, 1]);
 
     let row = world.row("s");
     let mut noted = tick(&row, now_ms + HOUR);
@@ -230,7 +230,7 @@ fn a_schedule_is_looked_at_in_time_after_a_clock_that_was_a_year_ahead() {
 }
 
 #[test]
-fn schedules_have_bounds_and_pages() {
+fn schedules_are_limited_and_paginated() {
     let bytes = hourly("a").encode_to_vec().len() as u64 + 1;
     let mut world = world(Limits {
         schedules_max: 3,
@@ -274,7 +274,7 @@ fn schedules_have_bounds_and_pages() {
 }
 
 #[test]
-fn encodings_of_schedules_are_the_bytes_that_were_agreed_on() {
+fn schedule_encodings_match_the_golden_file() {
     let mut golden = Golden::default();
     let row = ScheduleRow {
         namespace: NamespaceId(1),
@@ -304,10 +304,10 @@ fn encodings_of_schedules_are_the_bytes_that_were_agreed_on() {
     golden.check(include_str!("schedules.txt"));
 }
 
-/// A task that failed has the unique key while it waits for its next attempt.
+/// A failed task holds the unique key during its backoff.
 #[test]
-fn the_tick_after_a_failure_brings_a_run() {
-    for (level, state_now) in [(4, TaskState::Retryable), (5, TaskState::Available)] {
+fn a_tick_ends_the_backoff_of_a_failed_run() {
+    for (level, task_state) in [(4, TaskState::Retryable), (5, TaskState::Available)] {
         let mut world = World::at_level(level, Limits::default());
         let first_ms = START_MS + HOUR;
         let row = world
@@ -320,7 +320,7 @@ fn the_tick_after_a_failure_brings_a_run() {
         };
         let unique_tick = |row: &ScheduleRow| {
             let mut tick = tick(row, row.next_ms.0 + HOUR);
-            tick.create.tasks[0].extras = Some(unique.clone()).into();
+            tick.create.tasks[0].options = Some(unique.clone()).into();
             tick
         };
         world.ticks(&[unique_tick(&row)]);
@@ -336,7 +336,7 @@ fn the_tick_after_a_failure_brings_a_run() {
         world.ticks(&[unique_tick(&row)]);
         assert_eq!(world.state.task_rows(), 1);
         let state = world.get(&text).map(|task| task.state);
-        assert_eq!(state, Some(state_now), "at level {level}");
+        assert_eq!(state, Some(task_state), "at level {level}");
     }
 }
 

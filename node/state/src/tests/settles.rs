@@ -1,4 +1,4 @@
-//! Settle and extend: fenced by the token, once by the token.
+//! Settles and extends are fenced and made idempotent by the lease token.
 
 use super::*;
 use crate::model::{Rejection, TaskState};
@@ -24,7 +24,7 @@ fn a_completed_task_keeps_its_result_and_drops_its_payload() {
 }
 
 #[test]
-fn a_settle_sent_twice_takes_effect_once() {
+fn settles_are_idempotent() {
     for action in [complete(), fail(), discard(), SettleAction::Release] {
         let mut world = World::new();
         let token = running(&mut world);
@@ -81,7 +81,7 @@ fn a_token_guessed_within_its_own_entry_settles_nothing() {
 }
 
 #[test]
-fn failures_up_to_the_bound_are_retried_and_then_discarded() {
+fn failures_are_retried_up_to_max_attempts_and_then_discarded() {
     let mut world = World::new();
     world.create("q", vec![task("a")]);
     let states: Vec<TaskState> = (0..3)
@@ -109,7 +109,7 @@ fn failures_up_to_the_bound_are_retried_and_then_discarded() {
 }
 
 #[test]
-fn the_back_off_doubles_to_an_hour_with_a_tenth_of_spread() {
+fn backoff_doubles_up_to_an_hour_with_ten_percent_jitter() {
     let hour_ms = 3_600_000;
     for (failures, expected_ms) in [
         (1, 1_000),
@@ -136,7 +136,7 @@ fn the_back_off_doubles_to_an_hour_with_a_tenth_of_spread() {
 }
 
 #[test]
-fn the_worker_may_name_the_wait_itself() {
+fn a_worker_can_override_the_backoff() {
     let mut world = World::new();
     let token = running(&mut world);
     let action = SettleAction::Fail {

@@ -1,4 +1,4 @@
-//! The state before a write, as its effects see it. Each makes a new row of it, so nothing has changed yet.
+//! The read-only view of the state that a transaction's effects are planned against.
 
 use std::collections::BTreeSet;
 
@@ -18,42 +18,42 @@ pub enum HeldLease {
     Record { key: Key, token: Token },
 }
 
-/// Why an effect cannot happen.
+/// Why an effect cannot be applied.
 #[derive(Debug, PartialEq, Eq)]
 pub enum EffectError {
-    /// The record is leased by another, or the sum is beyond its bound: that may change.
+    /// The record is leased by someone else, or an add would exceed its `max`. Waiting may help.
     Blocked(Key),
     Rejected(Rejection),
 }
 
 impl From<Rejection> for EffectError {
-    fn from(why: Rejection) -> EffectError {
-        EffectError::Rejected(why)
+    fn from(rejection: Rejection) -> EffectError {
+        EffectError::Rejected(rejection)
     }
 }
 
-/// The state before the write, and the leases that are among its conditions.
+/// The state before the transaction, and the leases named in its conditions.
 pub struct WriteContext<'a> {
     pub state: &'a State,
     pub namespace: &'a Name,
-    /// The number that the namespace has, or will have.
-    pub number: NamespaceId,
+    /// The id that the namespace has or will get.
+    pub namespace_id: NamespaceId,
     pub held: BTreeSet<&'a Key>,
-    pub together: OtherEffects<'a>,
+    pub other_effects: OtherEffects<'a>,
 }
 
 impl<'a> WriteContext<'a> {
     pub fn record(&self, key: &Key) -> Option<&'a RecordRow> {
-        self.state.live_record(self.number, key)
+        self.state.live_record(self.namespace_id, key)
     }
 
-    /// Refuses a lease that the caller does not hold.
+    /// Fails unless the caller holds the lease.
     pub fn check_held(&self, held: &HeldLease) -> Result<(), Rejection> {
         match held {
             HeldLease::Record { key, token } => self.leased(key, *token).map(|_| ()),
             HeldLease::Task { id, token } => {
                 let lease = self.lease_on_task(id, *token);
-                // A worker that may extend a lease holds it.
+                // A worker holds a lease if it may extend it.
                 let extend = Extend { lease, lease_ms: 0 };
                 extend.check(self.state).map(|_| ())
             }
@@ -68,7 +68,7 @@ impl<'a> WriteContext<'a> {
         }
     }
 
-    /// The record with the lease on it that the token holds.
+    /// Returns the record and its lease if `token` holds it.
     pub fn leased(
         &self,
         key: &Key,
@@ -81,8 +81,8 @@ impl<'a> WriteContext<'a> {
         Ok((row, lease.ok_or_else(lost)?))
     }
 
-    /// The record, if there is one. A leased one changes only in a write that holds the lease.
-    pub fn changeable(&self, key: &Key) -> Result<Option<&'a RecordRow>, EffectError> {
+    /// Returns the record, if any. A leased record is writable only by a transaction that holds its lease.
+    pub fn writable(&self, key: &Key) -> Result<Option<&'a RecordRow>, EffectError> {
         let row = self.record(key);
         let is_leased = row.is_some_and(|row| row.lease(&self.state.tables.meta).is_some());
         match is_leased && !self.held.contains(key) {
@@ -91,8 +91,8 @@ impl<'a> WriteContext<'a> {
         }
     }
 
-    /// The lease on a record that is given a value.
-    pub fn lease_of_value(&self, row: &RecordRow) -> Option<Box<LeaseRow>> {
+    /// The lease that a record keeps when it gets a value.
+    pub fn lease_after_put(&self, row: &RecordRow) -> Option<Box<LeaseRow>> {
         let mut lease = row.lease(&self.state.tables.meta)?.clone();
         if lease.end == LeaseEnd::DropUnlessPut {
             lease.end = LeaseEnd::Keep;
@@ -101,7 +101,12 @@ impl<'a> WriteContext<'a> {
     }
 
     pub fn new_row(&self, key: &Key, value: &[u8]) -> RecordRow {
-        RecordRow::new(self.number, self.state.revision(), key.as_str(), value)
+        RecordRow::new(
+            self.namespace_id,
+            self.state.revision(),
+            key.as_str(),
+            value,
+        )
     }
 
     pub fn end_after(&self, ttl_ms: u64) -> DelayTime {

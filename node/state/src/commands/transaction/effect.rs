@@ -1,7 +1,7 @@
-//! The table of effects, with the feature level at which each one starts.
+//! The effects of a transaction, and the feature level that each requires.
 
 use serde::{Deserialize, Serialize};
-use taskstore_api::v1::effect::Effect as Asked;
+use taskstore_api::v1::effect::Effect as RequestedEffect;
 
 use super::effect_rule::{EffectRule, EffectTarget};
 use crate::commands::transaction::effects::{
@@ -13,7 +13,7 @@ use crate::validate::{Fields, Invalid};
 
 macro_rules! effects {
     ($($(#[$doc:meta])* $name:ident($fields:ty) $(from $message:ident)?, level $level:literal;)*) => {
-        /// Persisted as postcard: rows of the table are only ever appended.
+        /// Persisted as postcard: only append variants.
         #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
         pub enum Effect {
             $($(#[$doc])* $name($fields),)*
@@ -26,21 +26,20 @@ macro_rules! effects {
                 }
             }
 
-            /// The feature level at which the effect starts.
             pub fn level(&self) -> u32 {
                 match self {
                     $(Effect::$name(_) => $level,)*
                 }
             }
 
-            /// Checks an effect on a record as a caller asks for it.
-            pub fn on_record(at: Fields, asked: Asked) -> Result<Effect, Invalid> {
-                match asked {
-                    $($(Asked::$message(message) => {
+            /// Validates and converts a requested effect on a record.
+            pub fn on_record(at: Fields, requested: RequestedEffect) -> Result<Effect, Invalid> {
+                match requested {
+                    $($(RequestedEffect::$message(message) => {
                         <$fields>::read(at, message).map(Effect::$name)
                     })?)*
-                    // Effects on tasks are checked like the calls on tasks.
-                    Asked::Create(_) | Asked::Settle(_) => Err(at.invalid("", "must be an effect on a record")),
+                    // Effects on tasks are validated like the corresponding task requests.
+                    RequestedEffect::Create(_) | RequestedEffect::Settle(_) => Err(at.invalid("", "must be an effect on a record")),
                 }
             }
         }
@@ -52,24 +51,24 @@ effects! {
     Delete(Delete) from Delete, level 2;
     Add(Add) from Add, level 2;
     Acquire(Acquire) from Acquire, level 2;
-    /// Up to feature level 4, as is `CreateTied`.
+    /// Up to feature level 4, as is `CreateLinked`.
     #[serde(with = "LegacyCreateEffect::<Option<UniqueKey>>")]
     Create(CreateEffect), level 2;
     Settle(SettleTask), level 2;
     Release(Release), level 2;
     Extend(ExtendLease), level 2;
     #[serde(with = "LegacyCreateEffect::<(Option<UniqueKey>, Links)>")]
-    CreateTied(CreateEffect), level 3;
+    CreateLinked(CreateEffect), level 3;
     CreateTask(CreateEffect), level 5;
     Progress(ReportProgress), level 6;
 }
 
 impl CreateEffect {
-    /// The effect for a store of this feature level.
+    /// Picks the effect format for a store at this feature level.
     pub fn at_level(self, level: u32) -> Effect {
         match level {
             5.. => Effect::CreateTask(self),
-            _ if self.new.extras.links != Links::default() => Effect::CreateTied(self),
+            _ if self.new.options.links != Links::default() => Effect::CreateLinked(self),
             _ => Effect::Create(self),
         }
     }
@@ -78,7 +77,7 @@ impl CreateEffect {
 impl Effect {
     /// The task that this effect creates, with its queue.
     pub fn creates(&self) -> Option<(&Name, &NewTask)> {
-        match self.rule().subject() {
+        match self.rule().target() {
             EffectTarget::NewTask { queue, task, .. } => Some((queue, task)),
             _ => None,
         }

@@ -1,4 +1,4 @@
-//! What every effect implements, and the changes that it can plan.
+//! The trait that every effect implements, and the changes that an effect can plan.
 
 use super::context::{EffectError, WriteContext};
 use crate::commands::create::CreatePlan;
@@ -7,14 +7,14 @@ use crate::model::{Changed, Key, Name, NewTask, RecordRow, TaskId, UniqueKey};
 use crate::store::State;
 
 pub trait EffectRule {
-    fn subject(&self) -> EffectTarget<'_>;
+    fn target(&self) -> EffectTarget<'_>;
 
-    /// Bytes that the caller brings along, about.
+    /// The approximate size of the caller's data.
     fn bytes(&self) -> usize {
         0
     }
 
-    /// Whether the effect puts, adds or creates something. A store that is nearly full refuses such writes first.
+    /// Whether the effect puts, adds or creates. A nearly full store rejects these transactions first.
     fn adds_data(&self) -> bool {
         false
     }
@@ -24,13 +24,13 @@ pub trait EffectRule {
         self.adds_data()
     }
 
-    /// Decides what the effect will do, and changes nothing.
-    fn check(&self, before: &WriteContext<'_>) -> Result<PlannedEffect, EffectError>;
+    /// Plans the effect without changing anything.
+    fn check(&self, context: &WriteContext<'_>) -> Result<PlannedEffect, EffectError>;
 }
 
 /// The change that an effect will make.
 pub enum PlannedEffect {
-    /// The key gets this row. `sum` is the new value of an add.
+    /// Stores this row. `sum` is the result of an add.
     Record {
         row: RecordRow,
         sum: Option<i64>,
@@ -38,7 +38,7 @@ pub enum PlannedEffect {
     Create(Box<CreatePlan>),
     Settle(SettlePlan),
     Extend(ExtendPlan),
-    /// A record to delete is not there, or another task has the unique key of one to create.
+    /// The record to delete does not exist, or another task holds the new task's unique key.
     Nothing,
 }
 
@@ -56,37 +56,18 @@ pub enum EffectTarget<'a> {
         queue: &'a Name,
         task: &'a NewTask,
         unique: Option<&'a UniqueKey>,
-        /// The task that waits for the new one.
         parent: Option<&'a TaskId>,
     },
     /// A task whose lease the caller holds.
     HeldTask {
         id: &'a TaskId,
-        /// Whether the effect finishes the task for good.
+        /// Whether the effect finishes the task regardless of its remaining attempts.
         finishes: bool,
     },
 }
 
-/// A record, task or unique key that only one effect of a write may change.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum ExclusiveTarget<'a> {
-    Record(&'a Key),
-    Task(&'a TaskId),
-    Unique { queue: &'a Name, key: &'a str },
-}
-
-impl From<ExclusiveTarget<'_>> for Changed {
-    fn from(single: ExclusiveTarget<'_>) -> Changed {
-        match single {
-            ExclusiveTarget::Record(key) => Changed::Record(key.clone()),
-            ExclusiveTarget::Task(id) => Changed::Task(id.clone()),
-            ExclusiveTarget::Unique { key, .. } => Changed::UniqueKey(key.to_owned()),
-        }
-    }
-}
-
 impl<'a> EffectTarget<'a> {
-    pub fn singles(self) -> impl Iterator<Item = ExclusiveTarget<'a>> {
+    pub fn exclusive_targets(self) -> impl Iterator<Item = ExclusiveTarget<'a>> {
         let (first, unique) = match self {
             EffectTarget::Record(key) => (ExclusiveTarget::Record(key), None),
             EffectTarget::HeldTask { id, .. } => (ExclusiveTarget::Task(id), None),
@@ -104,5 +85,23 @@ impl<'a> EffectTarget<'a> {
             }
         };
         [first].into_iter().chain(unique)
+    }
+}
+
+/// A record, task or unique key that only one effect of a transaction may change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum ExclusiveTarget<'a> {
+    Record(&'a Key),
+    Task(&'a TaskId),
+    Unique { queue: &'a Name, key: &'a str },
+}
+
+impl From<ExclusiveTarget<'_>> for Changed {
+    fn from(target: ExclusiveTarget<'_>) -> Changed {
+        match target {
+            ExclusiveTarget::Record(key) => Changed::Record(key.clone()),
+            ExclusiveTarget::Task(id) => Changed::Task(id.clone()),
+            ExclusiveTarget::Unique { key, .. } => Changed::UniqueKey(key.to_owned()),
+        }
     }
 }

@@ -1,12 +1,11 @@
-//! A write: all checks look at the state before it, then all effects happen.
+//! Executes a transaction: every check reads the state before it, and then all effects are applied.
 //!
 //! ```text
-//! remembered? ─▶ its answer
-//! conditions ─▶ a lost lease is refused ─▶ what state_now in the direction is told ─▶ what is wrong with an effect is refused
-//!            ─▶ room for all effects together ─▶ all of them happen
+//! known request id ─▶ the stored outcome
+//! otherwise ─▶ leases held? ─▶ not blocked? ─▶ effects valid? ─▶ within limits together? ─▶ apply all effects
 //! ```
 //!
-//! Each answer is remembered, so that a copy of the write can neither act twice nor act after it was refused.
+//! The outcome is stored, so that a retry can neither apply twice nor succeed after a rejection.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::iter;
@@ -27,59 +26,42 @@ use crate::query::response_bytes;
 use crate::store::{Footprint, OtherEffects, State};
 use limits::{WRITE_BYTES_MAX, WRITE_ROW_BYTES};
 
-/// Why a write is not done.
+/// Why a transaction was not applied.
 enum WriteFailure {
-    /// The records that stand in the direction.
+    /// The records that block the transaction.
     Blocked {
         keys: BTreeSet<Key>,
-        /// A record never gets back to the revision that the write asks for.
+        /// Waiting cannot help, because a record never returns to an earlier revision.
         is_final: bool,
     },
-    Refused(WriteRejection),
+    Rejected(WriteRejection),
 }
 
 impl State {
-    pub(crate) fn changed_twice(&self, what: Changed) -> Rejection {
-        match self.feature_level() {
-            ..5 => legacy_conflict_rejection(what),
-            5.. => Rejection::ChangedTwice { what },
-        }
-    }
-
-    /// The last eighth of the room is for writes that bring nothing new, so that a store under much load can
-    /// still be tidied up. What is refused here is not remembered: the same write may be sent again.
-    pub(crate) fn check_recent_writes_capacity(&self, write: &Write) -> Result<(), Rejection> {
-        let most = self.bounds.writes_bytes_max;
-        let most = match write.adds_data() {
-            true => most - most / 8,
-            false => most,
-        };
-        match self.record_index.remembered.bytes() + WRITE_ROW_BYTES <= most {
-            true => Ok(()),
-            false => Err(self.at_limit(LimitKind::WriteBytes, most)),
-        }
-    }
-
     pub(crate) fn write(&mut self, write: &Write) -> Result<WriteResult, WriteRejection> {
-        let as_whole = |why| WriteRejection { at: None, why };
+        let whole_write = |rejection| WriteRejection {
+            at: None,
+            rejection,
+        };
         if self.feature_level() < RECORDS_LEVEL {
-            return Err(as_whole(Rejection::FeatureNotActive {
+            return Err(whole_write(Rejection::FeatureNotActive {
                 level: RECORDS_LEVEL,
             }));
         }
         let id = write_id(write);
-        if let Some(first) = self.remembered(&id) {
+        if let Some(first) = self.recent_write(&id) {
             return self.repeat(write, first);
         }
-        self.check_recent_writes_capacity(write).map_err(as_whole)?;
-        let (answer, written) = match self.steps(write) {
-            Ok(steps) => {
-                let sums = steps.iter().filter_map(|step| match step {
+        self.check_recent_writes_capacity(write)
+            .map_err(whole_write)?;
+        let (outcome, written) = match self.plans(write) {
+            Ok(plans) => {
+                let sums = plans.iter().filter_map(|planned| match planned {
                     PlannedEffect::Record { sum, .. } => *sum,
                     _ => None,
                 });
                 let added: Vec<i64> = sums.collect();
-                self.apply_effects(write, steps);
+                self.apply_effects(write, plans);
                 (
                     WriteOutcome::Done(added.clone().into()),
                     Ok(done(self.revision(), added)),
@@ -92,27 +74,27 @@ impl State {
                 }
                 (WriteOutcome::NotDone, Ok(written))
             }
-            Err(WriteFailure::Refused(refused)) => (
-                WriteOutcome::Refused(Box::new(refused.clone())),
-                Err(refused),
+            Err(WriteFailure::Rejected(rejected)) => (
+                WriteOutcome::Rejected(Box::new(rejected.clone())),
+                Err(rejected),
             ),
         };
-        self.remember(WriteRow {
+        self.add_recent_write(WriteRow {
             revision: self.revision(),
             id,
             body_hash: write.body_hash,
             lease_time_ms: self.now().lease_time_ms,
-            answer,
+            outcome,
         });
         written
     }
 
-    /// The outcome that the write would have now. Only apply decides; this tells a leader whether to wait.
+    /// Predicts the outcome, so that the leader knows whether to wait. Only apply decides.
     pub fn forecast_write(&self, write: &Write) -> WriteForecast {
-        if self.feature_level() < RECORDS_LEVEL || self.remembered(&write_id(write)).is_some() {
+        if self.feature_level() < RECORDS_LEVEL || self.recent_write(&write_id(write)).is_some() {
             return WriteForecast::Rejected;
         }
-        match self.steps(write) {
+        match self.plans(write) {
             Ok(_) => WriteForecast::Done,
             Err(WriteFailure::Blocked {
                 keys,
@@ -127,14 +109,14 @@ impl State {
             let request_id = write.request_id.clone();
             return Err(WriteRejection {
                 at: None,
-                why: Rejection::RequestIdReused { request_id },
+                rejection: Rejection::RequestIdReused { request_id },
             });
         }
-        match &first.answer {
+        match &first.outcome {
             WriteOutcome::Done(added) => Ok(done(first.revision, added.to_vec())),
-            WriteOutcome::Refused(refused) => Err((**refused).clone()),
+            WriteOutcome::Rejected(rejected) => Err((**rejected).clone()),
             WriteOutcome::NotDone => {
-                let keys = match self.steps(write) {
+                let keys = match self.plans(write) {
                     Err(WriteFailure::Blocked { keys, .. }) => keys,
                     _ => BTreeSet::new(),
                 };
@@ -149,9 +131,9 @@ impl State {
             .iter()
             .filter_map(|key| self.live_record(namespace?, key));
         let mut bytes = 0;
-        let fitting = rows.enumerate().take_while(|(place, row)| {
+        let fitting = rows.enumerate().take_while(|(index, row)| {
             bytes += response_bytes(row);
-            *place == 0 || bytes <= WRITE_BYTES_MAX
+            *index == 0 || bytes <= WRITE_BYTES_MAX
         });
         WriteResult {
             done: false,
@@ -161,58 +143,65 @@ impl State {
         }
     }
 
-    /// Checks the write, and returns a step for each effect.
-    fn steps(&self, write: &Write) -> Result<Vec<PlannedEffect>, WriteFailure> {
-        self.check_subjects(write)?;
+    /// Checks the transaction and returns a plan for each effect.
+    fn plans(&self, write: &Write) -> Result<Vec<PlannedEffect>, WriteFailure> {
+        self.check_targets(write)?;
         let known = self.index.namespace(&write.namespace);
-        let mut before = WriteContext {
+        let mut context = WriteContext {
             state: self,
             namespace: &write.namespace,
-            number: known.unwrap_or_else(|| self.next_namespace()),
+            namespace_id: known.unwrap_or_else(|| self.next_namespace()),
             held: BTreeSet::new(),
-            together: OtherEffects::default(),
+            other_effects: OtherEffects::default(),
         };
         for effect in &write.effects {
-            if let EffectTarget::HeldTask { id, finishes } = effect.rule().subject() {
-                before.together.held.push(id);
-                before.together.finished.extend(finishes.then_some(id));
+            if let EffectTarget::HeldTask { id, finishes } = effect.rule().target() {
+                context.other_effects.held.push(id);
+                context
+                    .other_effects
+                    .finished
+                    .extend(finishes.then_some(id));
             }
         }
         let (mut blocked, mut is_final) = (BTreeSet::new(), false);
-        for (place, condition) in write.conditions.iter().enumerate() {
+        for (index, condition) in write.conditions.iter().enumerate() {
             match condition {
                 Condition::Record { key, revision } => {
-                    let found = before.record(key).map_or(0, |row| row.revision);
+                    let found = context.record(key).map_or(0, |row| row.revision);
                     if found != *revision {
                         blocked.insert(key.clone());
                         is_final |= *revision != 0;
                     }
                 }
                 Condition::Lease(held) => {
-                    let checked = before.check_held(held);
-                    checked.map_err(|why| refused(WritePart::Condition(place as u32), why))?;
+                    let checked = context.check_held(held);
+                    checked.map_err(|rejection| {
+                        rejected(WritePart::Condition(index as u32), rejection)
+                    })?;
                     match held {
-                        HeldLease::Record { key, .. } => _ = before.held.insert(key),
-                        HeldLease::Task { id, .. } => before.together.held.push(id),
+                        HeldLease::Record { key, .. } => _ = context.held.insert(key),
+                        HeldLease::Task { id, .. } => context.other_effects.held.push(id),
                     }
                 }
             }
         }
-        let (mut steps, mut wrong) = (Vec::new(), None);
-        for (place, effect) in write.effects.iter().enumerate() {
-            let step = effect.rule().check(&before);
-            // Another task with the unique key state_now for the one that this effect would create.
-            let creates_none = matches!(step, Ok(PlannedEffect::Nothing));
-            match step {
-                Ok(step) => steps.push(step),
+        let (mut plans, mut first_error) = (Vec::new(), None);
+        for (index, effect) in write.effects.iter().enumerate() {
+            let planned = effect.rule().check(&context);
+            // Another task holds the unique key, so this effect creates nothing.
+            let creates_none = matches!(planned, Ok(PlannedEffect::Nothing));
+            match planned {
+                Ok(planned) => plans.push(planned),
                 Err(EffectError::Blocked(key)) => _ = blocked.insert(key),
-                Err(EffectError::Rejected(why)) => {
-                    wrong.get_or_insert_with(|| refused(WritePart::Effect(place as u32), why));
+                Err(EffectError::Rejected(rejection)) => {
+                    first_error.get_or_insert_with(|| {
+                        rejected(WritePart::Effect(index as u32), rejection)
+                    });
                 }
             }
             let created = effect.creates().filter(|_| !creates_none);
             let created = created.map(|(_, task)| &task.id);
-            before.together.created.extend(created);
+            context.other_effects.created.extend(created);
         }
         if !blocked.is_empty() {
             return Err(WriteFailure::Blocked {
@@ -220,48 +209,68 @@ impl State {
                 is_final,
             });
         }
-        match wrong {
-            Some(wrong) => Err(wrong),
+        match first_error {
+            Some(first_error) => Err(first_error),
             None => {
-                self.check_combined_capacity(write, &steps)?;
-                self.check_net_growth(&steps)?;
+                self.check_combined_capacity(write, &plans)?;
+                self.check_net_growth(&plans)?;
                 if self.feature_level() >= 4 {
-                    self.check_concurrency(&steps)?;
+                    self.check_concurrency(&plans)?;
                 }
-                Ok(steps)
+                Ok(plans)
             }
         }
     }
 
-    /// All effects look at the state before the write, so no two may change the same record or task.
-    fn check_subjects(&self, write: &Write) -> Result<(), WriteFailure> {
+    /// The last eighth of the limit is reserved for transactions that add no data, so that a busy store can still be
+    /// cleaned up. This rejection is not stored, so the transaction can be retried.
+    pub(crate) fn check_recent_writes_capacity(&self, write: &Write) -> Result<(), Rejection> {
+        let max = self.limits.writes_bytes_max;
+        let max = match write.adds_data() {
+            true => max - max / 8,
+            false => max,
+        };
+        match self.record_index.recent_writes.bytes() + WRITE_ROW_BYTES <= max {
+            true => Ok(()),
+            false => Err(self.at_limit(LimitKind::WriteBytes, max)),
+        }
+    }
+
+    /// All effects read the state before the transaction, so no two may change the same record or task.
+    fn check_targets(&self, write: &Write) -> Result<(), WriteFailure> {
         let mut changed = HashSet::new();
-        for (place, effect) in write.effects.iter().enumerate() {
-            let mut singles = effect.rule().subject().singles();
-            if let Some(twice) = singles.find(|single| !changed.insert(*single)) {
-                let why = self.changed_twice(twice.into());
-                return Err(refused(WritePart::Effect(place as u32), why));
+        for (index, effect) in write.effects.iter().enumerate() {
+            let mut exclusive_targets = effect.rule().target().exclusive_targets();
+            if let Some(duplicate) = exclusive_targets.find(|target| !changed.insert(*target)) {
+                let rejection = self.changed_twice(duplicate.into());
+                return Err(rejected(WritePart::Effect(index as u32), rejection));
             }
         }
         Ok(())
     }
 
-    /// Each create was checked alone, and all effects together must fit as well. The last one that takes room is
-    /// named.
+    pub(crate) fn changed_twice(&self, what: Changed) -> Rejection {
+        match self.feature_level() {
+            ..5 => legacy_conflict_rejection(what),
+            5.. => Rejection::ChangedTwice { what },
+        }
+    }
+
+    /// Checks that all effects fit together. A rejection names the last effect that needs space.
     fn check_combined_capacity(
         &self,
         write: &Write,
-        steps: &[PlannedEffect],
+        plans: &[PlannedEffect],
     ) -> Result<(), WriteFailure> {
         let mut queues = BTreeSet::new();
         let (mut records, mut tasks) = (Vec::new(), Footprint::default());
         let (mut last_record, mut last_task) = (0, 0);
-        for (place, step) in steps.iter().enumerate() {
-            match step {
+        for (index, planned) in plans.iter().enumerate() {
+            match planned {
                 PlannedEffect::Record { row, .. } => {
                     records.push(row);
                     if !row.removed {
-                        last_record = place;
+                        last_record = index;
                     }
                 }
                 PlannedEffect::Create(plan) => {
@@ -271,28 +280,28 @@ impl State {
                         if let TargetQueue::New(_, name) = queue {
                             queues.insert(name);
                         }
-                        last_task = place;
+                        last_task = index;
                     }
                 }
                 _ => {}
             }
         }
         tasks.queues = queues.len();
-        let full = |place, why| refused(WritePart::Effect(place as u32), why);
-        let room = self.check_record_capacity(&write.namespace, &records);
-        room.map_err(|why| full(last_record, why))?;
+        let full = |index, rejection| rejected(WritePart::Effect(index as u32), rejection);
+        let capacity = self.check_record_capacity(&write.namespace, &records);
+        capacity.map_err(|rejection| full(last_record, rejection))?;
         if tasks.tasks > 0 {
-            let room = self.check_capacity(&write.namespace, &tasks);
-            room.map_err(|why| full(last_task, why))?;
+            let capacity = self.check_capacity(&write.namespace, &tasks);
+            capacity.map_err(|rejection| full(last_task, rejection))?;
         }
         Ok(())
     }
 
     /// Checks the net effect on each queue against its length limits. A rejection names the queue's last create.
-    fn check_net_growth(&self, steps: &[PlannedEffect]) -> Result<(), WriteFailure> {
+    fn check_net_growth(&self, plans: &[PlannedEffect]) -> Result<(), WriteFailure> {
         let mut queues: BTreeMap<_, (Growth, usize)> = BTreeMap::new();
-        for (place, step) in steps.iter().enumerate() {
-            let growth = match step {
+        for (index, planned) in plans.iter().enumerate() {
+            let growth = match planned {
                 PlannedEffect::Create(plan) => Growth::of_create(self, plan),
                 PlannedEffect::Settle(plan) => Growth::of_settle(self, plan),
                 _ => None,
@@ -300,24 +309,23 @@ impl State {
             if let Some((queue, growth)) = growth {
                 let (sum, last_create) = queues.entry(queue).or_default();
                 *sum += growth;
-                if matches!(step, PlannedEffect::Create(_)) {
-                    *last_create = place;
+                if matches!(planned, PlannedEffect::Create(_)) {
+                    *last_create = index;
                 }
             }
         }
-        queues.into_iter().try_for_each(|(queue, (growth, place))| {
+        queues.into_iter().try_for_each(|(queue, (growth, index))| {
             let checked = self.check_queue_limits(queue, growth);
-            checked.map_err(|why| refused(WritePart::Effect(place as u32), why))
+            checked.map_err(|rejection| rejected(WritePart::Effect(index as u32), rejection))
         })
     }
 
-    /// Each extend was checked alone. Tasks that go on after their leases ran out must also keep to the limits of their
-    /// queues and groups together.
-    fn check_concurrency(&self, steps: &[PlannedEffect]) -> Result<(), WriteFailure> {
-        // The number of tasks that go on, by queue, and by group.
+    /// Checks that the tasks resuming after an expired lease fit the queue and group concurrency limits together.
+    fn check_concurrency(&self, plans: &[PlannedEffect]) -> Result<(), WriteFailure> {
+        // Resuming tasks per queue and per group.
         let mut resuming: BTreeMap<_, u64> = BTreeMap::new();
-        for (place, step) in steps.iter().enumerate() {
-            let PlannedEffect::Extend(plan) = step else {
+        for (index, planned) in plans.iter().enumerate() {
+            let PlannedEffect::Extend(plan) = planned else {
                 continue;
             };
             let row = self.tables.tasks.get(plan.seq);
@@ -327,15 +335,15 @@ impl State {
             let (in_queue, in_group) = self.free_slots(row);
             let of_group = self.group(row.seq).map(|group| (Some(group), in_group));
             let mut limits = iter::once((None, in_queue)).chain(of_group);
-            let fits = limits.all(|(group, room)| {
+            let fits = limits.all(|(group, slots)| {
                 let count = resuming.entry((row.queue, group)).or_default();
                 *count += 1;
-                *count <= room
+                *count <= slots
             });
             if !fits {
                 let id = row.id.clone();
-                return Err(refused(
-                    WritePart::Effect(place as u32),
+                return Err(rejected(
+                    WritePart::Effect(index as u32),
                     Rejection::LeaseLost { id },
                 ));
             }
@@ -343,11 +351,11 @@ impl State {
         Ok(())
     }
 
-    fn apply_effects(&mut self, write: &Write, steps: Vec<PlannedEffect>) {
-        for step in steps {
-            match step {
+    fn apply_effects(&mut self, write: &Write, plans: Vec<PlannedEffect>) {
+        for planned in plans {
+            match planned {
                 PlannedEffect::Record { row, .. } => {
-                    // The first record of a namespace makes it.
+                    // A namespace is created with its first record.
                     self.add_namespace(&write.namespace);
                     self.set_record(row);
                 }
@@ -360,8 +368,11 @@ impl State {
     }
 }
 
-fn refused(at: WritePart, why: Rejection) -> WriteFailure {
-    WriteFailure::Refused(WriteRejection { at: Some(at), why })
+fn rejected(at: WritePart, rejection: Rejection) -> WriteFailure {
+    WriteFailure::Rejected(WriteRejection {
+        at: Some(at),
+        rejection,
+    })
 }
 
 fn done(revision: u64, added: Vec<i64>) -> WriteResult {

@@ -1,4 +1,4 @@
-//! The transaction command. Persisted as postcard: variants and fields are only ever appended.
+//! The transaction command. Persisted as postcard: only append variants and fields.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,33 +7,33 @@ use super::effect::Effect;
 use crate::model::{Key, Name, NewTask, payload_hash};
 use crate::store::State;
 
-/// The feature level at which records and writes start.
+/// The feature level that records and transactions require.
 pub const RECORDS_LEVEL: u32 = 2;
 
-/// Conditions, then effects, on records and tasks: all of it or nothing.
+/// A transaction: if all conditions hold, all effects are applied atomically.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Write {
     pub namespace: Name,
-    /// A write that is sent again keeps its id and gets the answer of the first.
+    /// The idempotency key: a retry gets the outcome of the first attempt.
     pub request_id: String,
-    /// First 128 bits of BLAKE3 over conditions and effects as the caller sent them, made by the member that
-    /// took the request. It tells another write under the same id.
+    /// The first 128 bits of BLAKE3 over the conditions and effects, computed by the receiving member. It detects a
+    /// reused request id.
     pub body_hash: [u8; 16],
     pub conditions: Vec<Condition>,
     pub effects: Vec<Effect>,
-    /// The caller still waits. If the write cannot be done yet, apply remembers no answer, so that the leader can
-    /// try it again. The last try, at the end of the wait, is without this, and its answer is remembered.
+    /// Whether the caller is still waiting. If so, a blocked outcome is not stored and the leader can try again. The
+    /// final attempt clears this flag.
     pub waits: bool,
 }
 
 impl Write {
-    /// The feature level at which all effects of the write have started.
+    /// The feature level that its effects require.
     pub fn level(&self) -> u32 {
         let levels = self.effects.iter().map(Effect::level);
         levels.max().unwrap_or(RECORDS_LEVEL)
     }
 
-    /// The tasks that the write may create.
+    /// The tasks that the transaction may create.
     pub fn new_tasks(&self) -> impl Iterator<Item = &NewTask> {
         let created = self.effects.iter().filter_map(Effect::creates);
         created.map(|(_, task)| task)
@@ -51,7 +51,7 @@ impl Write {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Condition {
-    /// The record has this revision; 0: there is none.
+    /// The record has this revision. 0 means that it does not exist.
     Record {
         key: Key,
         revision: u64,
@@ -59,17 +59,17 @@ pub enum Condition {
     Lease(HeldLease),
 }
 
-/// The outcome that a write would have now.
+/// The outcome that a transaction would have now.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum WriteForecast {
     Done,
-    /// A record of these has to change first.
+    /// One of these records must change first.
     Waits(Vec<Key>),
-    /// An error or the answer of an earlier copy, which apply alone gives.
+    /// It will be rejected or is a retry, so waiting is pointless.
     Rejected,
 }
 
-/// The id under which a write is remembered. A name has no 0 byte, so no two writes share one by accident.
+/// The key of a transaction's stored outcome. Names contain no NUL byte, so the concatenation is unambiguous.
 pub fn write_id(write: &Write) -> [u8; 16] {
     let (namespace, request_id) = (write.namespace.as_str(), write.request_id.as_str());
     payload_hash(&[namespace.as_bytes(), b"\0", request_id.as_bytes()].concat())

@@ -1,4 +1,4 @@
-//! Reads rules as users have written them. Each error names the field at fault and what it must be.
+//! Validates and parses access rules. Each error names the invalid field and its constraint.
 
 use taskstore_api::v1;
 
@@ -10,10 +10,6 @@ use crate::model::id::{Key, Malformed, Name};
 use limits::{ACCESS_ENTRIES_MAX, ACCESS_RULES_MAX, ISSUER_KEYS_BYTES_MAX};
 
 type Parsed<T> = Result<T, Malformed>;
-
-fn invalid<T>(field: &str, bound: impl std::fmt::Display) -> Parsed<T> {
-    Err(Malformed(format!("{field} {bound}")))
-}
 
 pub fn parse_access(access: &v1::Access) -> Parsed<AccessRow> {
     if access.rules.len() > ACCESS_RULES_MAX {
@@ -132,12 +128,16 @@ fn caller(caller: &v1::AccessCaller) -> Parsed<Caller> {
     })
 }
 
+fn invalid<T>(field: &str, bound: impl std::fmt::Display) -> Parsed<T> {
+    Err(Malformed(format!("{field} {bound}")))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn what_is_wrong_with_a_rule_is_named() {
+    fn rule_errors_name_the_invalid_field() {
         let good = || v1::AccessRule {
             to: vec![v1::AccessCaller {
                 token: "on-call".into(),
@@ -179,7 +179,7 @@ mod tests {
             ),
             (
                 |rule| rule.to[0].certificate = "c".into(),
-                "rules[1].to[0] must have one of",
+                "rules[1].to[0] must have exactly one of",
             ),
             (
                 |rule| rule.to[0].namespace = "n".into(),
@@ -187,8 +187,8 @@ mod tests {
             ),
         ];
         for (change, expected) in table {
-            let told = read(change).expect_err(expected).0;
-            assert!(told.starts_with(expected), "{told}");
+            let message = read(change).expect_err(expected).0;
+            assert!(message.starts_with(expected), "{message}");
         }
     }
 }

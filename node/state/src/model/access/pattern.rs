@@ -1,9 +1,9 @@
-//! Names with a star at the end. Of two patterns, one covers the other or they have nothing in common.
+//! Name patterns with an optional trailing `*`. Two patterns are either nested or disjoint.
 
 use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
-/// A name, or the beginning of names.
+/// An exact name or a prefix.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize, Deserialize)]
 #[display("{text}{}", if *is_exact { "" } else { "*" })]
 pub struct Pattern {
@@ -12,13 +12,13 @@ pub struct Pattern {
 }
 
 impl Pattern {
-    /// Every name.
+    /// Matches every name.
     pub const ALL: &[Pattern] = &[Pattern {
         text: String::new(),
         is_exact: false,
     }];
 
-    /// Reads a pattern as users write it. A star state_now only at the end.
+    /// `*` is allowed only at the end.
     pub fn parse(text: &str) -> Option<Pattern> {
         let (text, is_exact) = match text.strip_suffix('*') {
             Some(prefix) => (prefix, false),
@@ -47,12 +47,11 @@ impl Pattern {
         }
     }
 
-    /// The text without the star.
+    /// The text without the `*`.
     pub fn text(&self) -> &str {
         &self.text
     }
 
-    /// Whether only one name has the pattern.
     pub fn is_exact(&self) -> bool {
         self.is_exact
     }
@@ -71,7 +70,7 @@ impl Pattern {
         }
     }
 
-    /// The names that both patterns cover.
+    /// The intersection of two patterns.
     pub fn common(&self, other: &Pattern) -> Option<Pattern> {
         match (self.covers_all_of(other), other.covers_all_of(self)) {
             (true, _) => Some(other.clone()),
@@ -81,9 +80,9 @@ impl Pattern {
     }
 }
 
-/// Leaves out each pattern that another one covers. The rest is in the order of the names.
+/// Sorts the patterns, and drops those that another one covers.
 pub fn disjoint(mut patterns: Vec<Pattern>) -> Vec<Pattern> {
-    // A pattern sorts before all that it covers, and nothing else comes between them.
+    // A pattern sorts directly before all the patterns that it covers.
     patterns.sort();
     let mut kept: Vec<Pattern> = Vec::new();
     for pattern in patterns {

@@ -5,20 +5,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::id::{Key, Name};
 
-/// A right that a rule can give. Persisted, so variants are only ever appended.
+/// Persisted as postcard: only append variants.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize, Deserialize,
 )]
 pub enum Permission {
-    /// Makes tasks, also through a write.
+    /// Create tasks, including in a transaction.
     Create,
-    /// Claims, extends and settles tasks.
+    /// Claim, extend and settle tasks.
     Work,
-    /// Gets, lists, counts and watches.
+    /// Get, list, count and watch.
     Read,
-    /// Changes records and takes locks.
+    /// Change records and acquire locks.
     Write,
-    /// Sets the rules of queues, and pauses, runs again, cancels and deletes.
+    /// Configure and pause queues, and retry, cancel and delete tasks.
     Manage,
 }
 
@@ -34,20 +34,20 @@ impl Permission {
     pub fn parse(word: &str) -> Option<Permission> {
         Permission::ALL
             .into_iter()
-            .find(|right| right.to_string() == word)
+            .find(|permission| permission.to_string() == word)
     }
 }
 
-/// The caller, as a member has found out. Persisted, so variants are only ever appended.
+/// An authenticated identity. Persisted as postcard: only append variants.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize, Deserialize)]
 pub enum Caller {
-    /// A pod of Kubernetes, by its account.
+    /// A Kubernetes ServiceAccount.
     #[display("service account {namespace}/{name}")]
     ServiceAccount { namespace: String, name: String },
-    /// The name of a token in the Secret.
+    /// The name of a static token in the Secret.
     #[display("token {_0}")]
     Token(String),
-    /// The common name in a client's certificate.
+    /// The common name of a client certificate.
     #[display("certificate {_0}")]
     Certificate(String),
 }
@@ -59,20 +59,20 @@ pub enum Scope {
     Queue(Name, Name),
     #[display("record {_1} in namespace {_0}")]
     Record(Name, Key),
-    /// Queues or records whose names begin so. An absent namespace state_now for all of them.
+    /// Queues with this name prefix. `None` means every namespace.
     #[display("queues {_1}* in {}", _0.as_ref().map_or("any namespace".into(), |name| format!("namespace {name}")))]
     Queues(Option<Name>, String),
     #[display("records {_1}* in namespace {_0}")]
     Records(Name, String),
-    /// The store itself, such as its members. Each rule with the right will do.
+    /// The store itself, such as its member list. Any rule with the permission grants it.
     #[display("any resource")]
     Store,
 }
 
-/// A right that a caller lacks.
+/// A permission that a caller lacks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Denial {
     pub caller: Caller,
-    pub right: Permission,
+    pub permission: Permission,
     pub scope: Scope,
 }

@@ -9,58 +9,52 @@ use super::sqs;
 use super::sqs::RecordKind;
 use crate::model::id::Name;
 
-/// Persisted as postcard: fields are only ever appended.
+/// The access rules of a store. Persisted as postcard: only append fields.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AccessPolicy {
+    pub rules: Vec<AccessRule>,
+}
+
+/// Persisted as postcard: only append fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessRule {
     pub to: Vec<Caller>,
     pub may: Vec<Permission>,
-    /// `None` on one side alone grants nothing there. `None` on both sides means all queues and all records.
+    /// If only one of `queues` and `keys` is `None`, it grants nothing. If both are, the rule covers everything.
     pub queues: Option<Vec<Pattern>>,
     pub keys: Option<Vec<Pattern>>,
     pub namespaces: Vec<Name>,
 }
 
-/// The kind of names that a pattern of a rule is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ResourceKind {
     Queues,
     Records,
 }
 
-impl AccessRule {
-    /// The names of one kind that the rule speaks of.
-    fn patterns(&self, of: ResourceKind) -> &[Pattern] {
-        let (own, other) = match of {
-            ResourceKind::Queues => (&self.queues, &self.keys),
-            ResourceKind::Records => (&self.keys, &self.queues),
-        };
-        match (own, other) {
-            (Some(own), _) => own,
-            (None, None) => Pattern::ALL,
-            (None, Some(_)) => &[],
-        }
-    }
-}
-
-/// The rules of a store. Persisted as postcard: fields are only ever appended.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AccessPolicy {
-    pub rules: Vec<AccessRule>,
-}
-
 impl AccessPolicy {
-    pub(crate) fn granting<'a>(
-        &'a self,
-        caller: &'a Caller,
-        right: Permission,
-    ) -> impl Iterator<Item = &'a AccessRule> + 'a {
-        let rules = self.rules.iter();
-        rules.filter(move |rule| rule.may.contains(&right) && rule.to.contains(caller))
+    /// Like `may`, but returns a denial.
+    pub fn check(
+        &self,
+        caller: &Caller,
+        permission: Permission,
+        scope: Scope,
+    ) -> Result<(), Box<Denial>> {
+        if self.may(caller, permission, &scope) {
+            return Ok(());
+        }
+        let (permission, scope) =
+            queue_permission(permission, &scope).unwrap_or((permission, scope));
+        Err(Box::new(Denial {
+            caller: caller.clone(),
+            permission,
+            scope,
+        }))
     }
 
-    pub fn may(&self, caller: &Caller, right: Permission, scope: &Scope) -> bool {
+    pub fn may(&self, caller: &Caller, permission: Permission, scope: &Scope) -> bool {
         let covers = |namespace: &Name, of: ResourceKind, name: &str| {
-            self.granting(caller, right).any(|rule| {
+            self.granting(caller, permission).any(|rule| {
                 let mut patterns = rule.patterns(of).iter();
                 rule.namespaces.contains(namespace) && patterns.any(|one| one.covers(name))
             })
@@ -72,62 +66,67 @@ impl AccessPolicy {
             Scope::Record(namespace, key) => match RecordKind::of(key) {
                 None => covers(namespace, ResourceKind::Records, key.as_str()),
                 Some(kind) => self
-                    .queue_patterns(caller, kind.queue_permissions(right), namespace)
+                    .queue_patterns(caller, kind.queue_permissions(permission), namespace)
                     .any(|queues| kind.keys(queues).covers(key.as_str())),
             },
             Scope::Queues(Some(namespace), prefix) => {
-                let common = self.common(caller, right, namespace, ResourceKind::Queues, prefix);
+                let common =
+                    self.common(caller, permission, namespace, ResourceKind::Queues, prefix);
                 !common.is_empty()
             }
             Scope::Queues(None, prefix) => {
                 let wanted = Pattern::prefix(prefix);
-                self.granting(caller, right).any(|rule| {
+                self.granting(caller, permission).any(|rule| {
                     let mut patterns = rule.patterns(ResourceKind::Queues).iter();
                     patterns.any(|one| one.common(&wanted).is_some())
                 })
             }
             Scope::Records(namespace, prefix) => {
-                let common = self.common(caller, right, namespace, ResourceKind::Records, prefix);
+                let common =
+                    self.common(caller, permission, namespace, ResourceKind::Records, prefix);
                 // Without a `keys` rule, a caller can only list or watch its SQS records, and has to ask for them.
                 !common.is_empty()
-                    || right == Permission::Read
+                    || permission == Permission::Read
                         && prefix.starts_with(sqs::PREFIX)
                         && !self.listable_keys(caller, namespace, prefix).is_empty()
             }
-            Scope::Store => self.granting(caller, right).next().is_some(),
+            Scope::Store => self.granting(caller, permission).next().is_some(),
         }
     }
 
-    /// Returns the denial if the caller lacks the right.
-    pub fn check(
+    /// Whether the permission covers the whole scope, so that individual names need no check.
+    pub fn covers(&self, caller: &Caller, permission: Permission, scope: &Scope) -> bool {
+        match scope {
+            Scope::Queues(Some(namespace), prefix) => {
+                let common =
+                    self.common(caller, permission, namespace, ResourceKind::Queues, prefix);
+                common == [Pattern::prefix(prefix)]
+            }
+            Scope::Records(namespace, prefix) => {
+                permission == Permission::Read
+                    && self.listable_keys(caller, namespace, prefix) == [KeyRange::prefix(prefix)]
+            }
+            Scope::Queues(None, _) => false,
+            Scope::Queue(..) | Scope::Record(..) | Scope::Store => {
+                self.may(caller, permission, scope)
+            }
+        }
+    }
+
+    /// The names with this prefix that the caller's rules cover, as sorted, disjoint patterns.
+    pub fn common(
         &self,
         caller: &Caller,
-        right: Permission,
-        scope: Scope,
-    ) -> Result<(), Box<Denial>> {
-        if self.may(caller, right, &scope) {
-            return Ok(());
-        }
-        let (right, scope) = queue_permission(right, &scope).unwrap_or((right, scope));
-        Err(Box::new(Denial {
-            caller: caller.clone(),
-            right,
-            scope,
-        }))
-    }
-
-    /// The patterns of the queues on which the caller has at least one of these permissions.
-    fn queue_patterns<'a>(
-        &'a self,
-        caller: &'a Caller,
-        rights: &'a [Permission],
-        namespace: &'a Name,
-    ) -> impl Iterator<Item = &'a Pattern> {
-        let rules = rights
-            .iter()
-            .flat_map(|right| self.granting(caller, *right));
+        permission: Permission,
+        namespace: &Name,
+        of: ResourceKind,
+        prefix: &str,
+    ) -> Vec<Pattern> {
+        let wanted = Pattern::prefix(prefix);
+        let rules = self.granting(caller, permission);
         let rules = rules.filter(|rule| rule.namespaces.contains(namespace));
-        rules.flat_map(|rule| rule.patterns(ResourceKind::Queues))
+        let patterns = rules.flat_map(|rule| rule.patterns(of));
+        disjoint(patterns.filter_map(|one| one.common(&wanted)).collect())
     }
 
     /// The keys with this prefix that the caller may list and watch, as sorted, disjoint ranges.
@@ -151,46 +150,51 @@ impl AccessPolicy {
         merge(ranges)
     }
 
-    /// The names with this prefix that the caller's rules cover, as patterns in the order of
-    /// names, none of which covers a part of another.
-    pub fn common(
-        &self,
-        caller: &Caller,
-        right: Permission,
-        namespace: &Name,
-        of: ResourceKind,
-        prefix: &str,
-    ) -> Vec<Pattern> {
-        let wanted = Pattern::prefix(prefix);
-        let rules = self.granting(caller, right);
-        let rules = rules.filter(|rule| rule.namespaces.contains(namespace));
-        let patterns = rules.flat_map(|rule| rule.patterns(of));
-        disjoint(patterns.filter_map(|one| one.common(&wanted)).collect())
+    pub(crate) fn granting<'a>(
+        &'a self,
+        caller: &'a Caller,
+        permission: Permission,
+    ) -> impl Iterator<Item = &'a AccessRule> + 'a {
+        let rules = self.rules.iter();
+        rules.filter(move |rule| rule.may.contains(&permission) && rule.to.contains(caller))
     }
 
-    /// Whether the right covers all names of a scope, so that no single one has to be looked at.
-    pub fn covers(&self, caller: &Caller, right: Permission, scope: &Scope) -> bool {
-        match scope {
-            Scope::Queues(Some(namespace), prefix) => {
-                let common = self.common(caller, right, namespace, ResourceKind::Queues, prefix);
-                common == [Pattern::prefix(prefix)]
-            }
-            Scope::Records(namespace, prefix) => {
-                right == Permission::Read
-                    && self.listable_keys(caller, namespace, prefix) == [KeyRange::prefix(prefix)]
-            }
-            Scope::Queues(None, _) => false,
-            Scope::Queue(..) | Scope::Record(..) | Scope::Store => self.may(caller, right, scope),
+    /// The patterns of the queues on which the caller has at least one of these permissions.
+    fn queue_patterns<'a>(
+        &'a self,
+        caller: &'a Caller,
+        permissions: &'a [Permission],
+        namespace: &'a Name,
+    ) -> impl Iterator<Item = &'a Pattern> {
+        let rules = permissions
+            .iter()
+            .flat_map(|permission| self.granting(caller, *permission));
+        let rules = rules.filter(|rule| rule.namespaces.contains(namespace));
+        rules.flat_map(|rule| rule.patterns(ResourceKind::Queues))
+    }
+}
+
+impl AccessRule {
+    /// The rule's patterns for one kind of resource.
+    fn patterns(&self, of: ResourceKind) -> &[Pattern] {
+        let (own, other) = match of {
+            ResourceKind::Queues => (&self.queues, &self.keys),
+            ResourceKind::Records => (&self.keys, &self.queues),
+        };
+        match (own, other) {
+            (Some(own), _) => own,
+            (None, None) => Pattern::ALL,
+            (None, Some(_)) => &[],
         }
     }
 }
 
 /// Returns the queue permission that would give access to an SQS record, so that a denial names what to grant.
-fn queue_permission(right: Permission, scope: &Scope) -> Option<(Permission, Scope)> {
+fn queue_permission(permission: Permission, scope: &Scope) -> Option<(Permission, Scope)> {
     let Scope::Record(namespace, key) = scope else {
         return None;
     };
     let kind = RecordKind::of(key)?;
     let queue = Scope::Queue(namespace.clone(), kind.queue(key)?);
-    Some((*kind.queue_permissions(right).first()?, queue))
+    Some((*kind.queue_permissions(permission).first()?, queue))
 }

@@ -1,37 +1,37 @@
-//! The replicated row with the rules, and with what members check ServiceAccount tokens against.
+//! The replicated row that holds the access rules and the keys for verifying ServiceAccount tokens.
 
 use serde::{Deserialize, Serialize};
 
 use super::policy::AccessPolicy;
 use limits::ISSUER_REPLACED_MS;
 
-/// Issuers that count beside the current one.
+/// How many previous issuers remain valid.
 const REPLACED_MAX: usize = 8;
 
-/// Persisted as postcard: fields are only ever appended.
+/// Persisted as postcard: only append fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessRow {
     pub access: AccessPolicy,
-    /// The audiences of which a ServiceAccount token must have one.
+    /// A ServiceAccount token must have one of these audiences.
     pub audiences: Vec<String>,
     pub issuer: Option<Issuer>,
-    /// Earlier issuers or keys, each with the wall time until which it still counts.
+    /// Previous issuers or keys, each with the wall time until which it remains valid.
     pub replaced: Vec<(Issuer, u64)>,
-    /// Any text. With a new one, nothing that was replaced counts any more. A row keeps the text before until an issuer
-    /// comes with the new one.
+    /// An opaque value. Changing it revokes all previous issuers. The row keeps the old value until an update also
+    /// provides an issuer.
     pub revoked: String,
 }
 
-/// The API server, which signs the tokens of ServiceAccounts.
+/// The Kubernetes API server that signs ServiceAccount tokens.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Issuer {
     pub url: String,
-    /// A JSON Web Key Set, as the API server shows it.
+    /// A JSON Web Key Set, as the API server publishes it.
     pub keys: String,
 }
 
 impl AccessRow {
-    /// The issuers that count at a wall time, and until when.
+    /// The issuers that are valid at a wall time, and until when.
     pub fn issuers(&self, wall_time_ms: u64) -> impl Iterator<Item = (&Issuer, u64)> {
         let current = self.issuer.iter().map(|issuer| (issuer, u64::MAX));
         let replaced = self.replaced.iter();
@@ -39,14 +39,14 @@ impl AccessRow {
         current.chain(replaced.filter(move |(_, until_ms)| wall_time_ms < *until_ms))
     }
 
-    /// Keeps the issuer of the row before for a while: tokens that it has signed are still in use. Without an issuer, which
-    /// nobody could read, the last one stays.
+    /// Keeps the previous row's issuer valid for a while, because its tokens are still in use. If this row has no
+    /// issuer because it could not be fetched, the previous one stays current.
     pub(crate) fn after(mut self, before: &AccessRow, wall_time_ms: u64) -> AccessRow {
         self.replaced.clear();
         let is_revoked = !self.revoked.is_empty() && self.revoked != before.revoked;
         if self.issuer.is_none() {
             self.issuer.clone_from(&before.issuer);
-            // The last issuer may have the key that leaked, so the next one has to end it.
+            // The previous issuer may have the leaked key, so the next update must still revoke it.
             self.revoked.clone_from(&before.revoked);
         }
         if is_revoked {

@@ -10,7 +10,7 @@ use crate::model::id::{Key, Name};
 /// The prefix that all SQS records share.
 pub(crate) const PREFIX: &str = "sqs/";
 
-/// One kind of SQS record, and the queue permissions that give access to it. Any permission of a list is enough.
+/// One kind of SQS record, and the queue permissions that give access to it. Any one permission in a list is enough.
 pub struct RecordKind {
     pub prefix: &'static str,
     /// What follows the queue name in a key. Empty if the key ends with the name.
@@ -58,9 +58,9 @@ impl RecordKind {
         Name::parse(name).ok()
     }
 
-    /// Returns the queue permissions that stand for a permission on a single record.
-    pub(crate) fn queue_permissions(&self, right: Permission) -> &'static [Permission] {
-        match right {
+    /// Maps a permission on a single record to the queue permissions that grant it.
+    pub(crate) fn queue_permissions(&self, permission: Permission) -> &'static [Permission] {
+        match permission {
             Read => self.get,
             Permission::Write => self.write,
             Create | Work | Manage => &[],

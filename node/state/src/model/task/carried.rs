@@ -1,8 +1,8 @@
-//! Fields of a task that the store only carries, such as a trace.
+//! Pass-through task fields, such as trace context, which the store keeps but never interprets.
 //!
-//! `NewTask` and `Task` have these fields under the same numbers, from `FIRST` on. Their bytes are cut out of the request,
-//! copied and hashed as they are, and appended to the encoded task of an answer. No rule can read them. So members of two
-//! versions agree about a field that only one of them knows, and a new one needs no code in a member.
+//! `NewTask` and `Task` use the same numbers for these fields, starting at `FIRST`. Their bytes are cut from the
+//! request, stored and hashed verbatim, and appended to the encoded task in a response. So members of different
+//! versions agree on a field that only one of them knows, and a new field needs no code here.
 
 use std::iter;
 
@@ -19,8 +19,8 @@ pub const FIRST: u32 = 100;
 pub struct Carried(Bytes);
 
 impl Carried {
-    /// Copies the carried fields out of an encoded `NewTask`. A task whose carried fields are all empty or 0 has none:
-    /// some clients of JSON send every field, and their tasks must not take memory for that.
+    /// Copies the carried fields from an encoded `NewTask`, unless they are all empty or 0. Some JSON clients send
+    /// every field, and that must not cost memory.
     pub fn of(task: &[u8]) -> Carried {
         let carried = || fields(task).filter(|(number, _)| *number >= FIRST);
         match carried()
@@ -36,9 +36,9 @@ impl Carried {
     }
 }
 
-/// Decodes a `NewTask` without its carried fields. A later version may give one of those a type that its bytes do not
-/// fit, and still has to read the log. The payload is a copy, so that it does not keep the message in memory.
-pub fn decode_rest(task: &[u8]) -> Result<v1::NewTask, DecodeError> {
+/// Decodes a `NewTask` without its carried fields: a later version may give one a type that old bytes do not match, and
+/// must still read the log. The payload is copied, so that it does not keep the message alive.
+pub fn decode_typed(task: &[u8]) -> Result<v1::NewTask, DecodeError> {
     let mut rest = v1::NewTask::default();
     for (_, field) in typed_fields(task) {
         rest.merge(field)?;
@@ -51,7 +51,7 @@ pub fn typed_fields(task: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
     fields(task).filter(|(number, _)| *number < FIRST)
 }
 
-/// Returns each field of an encoded message: its number, and all its bytes from its key on. A malformed message ends early.
+/// Yields each field's number and bytes, including its tag. Stops at the first malformed field.
 pub fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
     iter::from_fn(move || {
         // prost would allocate an error at the end of every message.

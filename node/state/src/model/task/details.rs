@@ -1,4 +1,4 @@
-//! The details that few tasks have: labels, limits of time, progress, and the fields that the store only carries.
+//! Optional task details: labels, timeout, expiration, progress and carried fields.
 
 use bytes::Bytes;
 use prost::Message;
@@ -11,30 +11,19 @@ use crate::model::clocks::{LeaseTime, WallTime};
 use crate::model::numbers::Seq;
 use limits::{DETAILS_BYTES_BESIDE, LABEL_BYTES_BESIDE};
 
-/// Persisted as a `v1::NewTask` with only these fields. So a new field changes no row or hash of a task without it.
+/// Persisted as a `v1::NewTask` with only these fields, so a new field does not change the hash of tasks that omit it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Details {
     pub(crate) labels: Box<[Box<str>]>,
-    /// 0: no limit.
+    /// The timeout of each attempt, or 0.
     pub(crate) run_ms_max: u64,
-    /// `NONE`: never.
+    /// The expiration, or `NONE`.
     pub(crate) start_by_ms: WallTime,
     carried: Carried,
 }
 
-/// Persisted as postcard: fields are only ever appended.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DetailsRow {
-    pub seq: Seq,
-    pub details: Details,
-    /// The progress that a worker has reported last.
-    pub progress: Box<str>,
-    /// When the running attempt has to be over; `NONE`: no limit.
-    pub run_until_ms: LeaseTime,
-}
-
 impl Details {
-    /// Returns the details of a new task, if it has any. `carried` comes from the bytes of the same message.
+    /// Returns a new task's details, if it has any. `carried` must come from the same message.
     pub fn of(task: &v1::NewTask, carried: Carried) -> Option<Box<Details>> {
         let details = Details {
             labels: task.labels.iter().map(|label| label[..].into()).collect(),
@@ -45,7 +34,7 @@ impl Details {
         (details != Details::default()).then(|| Box::new(details))
     }
 
-    /// Returns the fields that decide, encoded. Without any, the task behaves like one without details.
+    /// Encodes the fields that affect behaviour. If the result is empty, the task behaves like one without details.
     pub fn encode_typed(&self) -> Vec<u8> {
         let Details {
             labels,
@@ -62,7 +51,7 @@ impl Details {
         message.encode_to_vec()
     }
 
-    /// The bytes of labels and carried fields, as limits count them.
+    /// The size of the labels and carried fields, as counted against limits.
     pub fn bytes(&self) -> usize {
         let labels = self.labels.iter();
         let labels: usize = labels.map(|label| label.len() + LABEL_BYTES_BESIDE).sum();
@@ -79,13 +68,24 @@ impl Serialize for Details {
 impl<'de> Deserialize<'de> for Details {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Details, D::Error> {
         let message = Bytes::deserialize(from)?;
-        let task = carried::decode_rest(&message).map_err(de::Error::custom)?;
+        let task = carried::decode_typed(&message).map_err(de::Error::custom)?;
         Ok(*Details::of(&task, Carried::of(&message)).unwrap_or_default())
     }
 }
 
+/// Persisted as postcard: only append fields.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DetailsRow {
+    pub seq: Seq,
+    pub details: Details,
+    /// The last progress that a worker reported.
+    pub progress: Box<str>,
+    /// When the current attempt times out, or `NONE`.
+    pub run_until_ms: LeaseTime,
+}
+
 impl DetailsRow {
-    /// Puts the details into the message of their task, and returns the fields that are only carried.
+    /// Copies the details into `task`, and returns the carried fields.
     pub(crate) fn view(&self, task: &mut v1::Task) -> Carried {
         let Details {
             labels,
@@ -99,7 +99,7 @@ impl DetailsRow {
         carried.clone()
     }
 
-    /// The memory that the row takes, about.
+    /// The row's approximate memory use.
     pub fn bytes(&self) -> u64 {
         (self.details.bytes() + self.progress.len()) as u64 + DETAILS_BYTES_BESIDE
     }

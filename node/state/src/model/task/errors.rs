@@ -6,7 +6,7 @@ use crate::model::clocks::WallTime;
 use crate::model::numbers::Seq;
 use limits::ERROR_BYTES_BESIDE;
 
-/// Persisted as postcard: fields are only ever appended.
+/// Persisted as postcard: only append fields.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErrorsRow {
     pub seq: Seq,
@@ -17,12 +17,12 @@ pub struct ErrorsRow {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AttemptError {
     pub failed_ms: WallTime,
-    /// Empty as long as the row of the task has the text.
+    /// Empty while the task's own row holds this text.
     pub text: Box<str>,
 }
 
 impl ErrorsRow {
-    /// The memory that the row takes, about.
+    /// The row's approximate memory use.
     pub fn bytes(&self) -> u64 {
         let errors = self.errors.iter();
         let bytes = errors.map(|error| error.text.len() as u64 + ERROR_BYTES_BESIDE);

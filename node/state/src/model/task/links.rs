@@ -1,4 +1,5 @@
-//! The rows that relate tasks to each other: groups, dependencies and unique keys. Tasks without them take no memory here.
+//! The rows that relate tasks to each other: groups, dependencies and unique keys. Tasks without them use no memory
+//! here.
 
 use std::sync::Arc;
 
@@ -6,23 +7,22 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::numbers::{QueueId, Seq};
 
-/// When a group came into the line, or gave a task for the last time: the revision, and the task's place in its claim.
-/// The lowest is at the front.
+/// A group's position in the fair queuing rotation: the revision at which it joined or was last served, and that task's
+/// position in its claim. The lowest goes first.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Turn {
     pub revision: u64,
-    pub place: u32,
+    pub position: u32,
 }
 
 impl Turn {
-    /// Behind every other turn.
     pub const LAST: Turn = Turn {
         revision: u64::MAX,
-        place: u32::MAX,
+        position: u32::MAX,
     };
 }
 
-/// The turn of a group, for as long as it has an unfinished task. Persisted as postcard.
+/// A group has this row while it has unfinished tasks. Persisted as postcard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TurnRow {
     pub queue: QueueId,
@@ -35,21 +35,21 @@ pub struct TurnRow {
 pub struct LinksRow {
     pub seq: Seq,
     pub group: Option<Arc<str>>,
-    /// The number of the task that waits for this one, and whether this one has ended for it.
+    /// The task that depends on this one, and whether it has counted this one as finished.
     pub parent: Option<Seq>,
     pub has_counted: bool,
 }
 
-/// A task that waits for others, or has done so. Persisted as postcard.
+/// A task that has or had children. Persisted as postcard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ParentRow {
     pub seq: Seq,
-    /// Children that have not ended yet.
+    /// The number of unfinished children.
     pub children: u32,
     pub failed: u32,
 }
 
-/// The key of a task that has one: a row of its own, so that the others take no memory for it. Persisted as postcard.
+/// A separate row, so that tasks without a unique key use no memory for it. Persisted as postcard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UniqueKeyRow {
     pub seq: Seq,

@@ -1,5 +1,5 @@
-//! A task as it is submitted. From feature level 5 on, the log holds the protobuf message that its creator sent, so a new
-//! field needs no new command.
+//! A task as it is submitted. From feature level 5 on, the log holds the client's protobuf message, so a new field
+//! needs no new command.
 
 use std::sync::Arc;
 
@@ -21,12 +21,12 @@ pub struct NewTask {
     pub kind: String,
     pub content_type: String,
     pub priority: u8,
-    /// 0: now.
+    /// 0 means immediately.
     pub not_before_ms: u64,
     pub lease_ms: u64,
-    /// 0: the default of the store's feature level, from level 2 on.
+    /// From feature level 2 on, 0 selects the default.
     pub attempts_max: u32,
-    /// First 128 bits of BLAKE3 over the payload, made by the proposer: apply never reads a payload.
+    /// The first 128 bits of BLAKE3, computed by the proposer because apply never reads payloads.
     pub payload_hash: [u8; 16],
     pub payload: Bytes,
 }
@@ -39,7 +39,7 @@ pub struct CreateTasks<T = Creation> {
 }
 
 impl<T> CreateTasks<T> {
-    /// The same command with its tasks in another form.
+    /// Converts each task.
     pub fn with<U>(self, task: impl FnMut(T) -> U) -> CreateTasks<U> {
         CreateTasks {
             namespace: self.namespace,
@@ -49,26 +49,26 @@ impl<T> CreateTasks<T> {
     }
 }
 
-/// A task to create. Persisted as the hash of its payload and its message.
+/// A task to create. Persisted as its payload hash and its protobuf message.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Creation {
     pub task: NewTask,
-    pub extras: TaskOptions,
-    /// The encoded `v1::NewTask` that the other fields were read from. Commands of the first levels have none.
+    pub options: TaskOptions,
+    /// The encoded `v1::NewTask` that the other fields were decoded from. `None` in legacy commands.
     pub(crate) message: Option<Bytes>,
 }
 
 impl Creation {
-    /// Takes a task whose fields were checked, and the message that it was decoded from.
-    pub fn of_message(checked: v1::NewTask, message: Bytes) -> Creation {
+    /// Takes a validated task and the message that it was decoded from.
+    pub fn from_message(checked: v1::NewTask, message: Bytes) -> Creation {
         let payload_hash = payload_hash(&checked.payload);
         Creation::with_hash(checked, message, payload_hash)
     }
 
-    /// Takes a task that the store has made itself, such as that of a schedule.
+    /// Takes a task that the store built itself, such as a schedule's.
     pub fn new(checked: v1::NewTask) -> Creation {
         let message = checked.encode_to_vec().into();
-        Creation::of_message(checked, message)
+        Creation::from_message(checked, message)
     }
 
     fn with_hash(new: v1::NewTask, message: Bytes, payload_hash: [u8; 16]) -> Creation {
@@ -96,21 +96,21 @@ impl Creation {
             group: new.group.into(),
             parent: (!new.parent.is_empty()).then(|| TaskId::unchecked(&new.parent)),
         };
-        let extras = TaskOptions {
+        let options = TaskOptions {
             unique,
             links,
             details,
         };
         Creation {
             task,
-            extras,
+            options,
             message: Some(message),
         }
     }
 
-    /// The bytes of payload and details. Everything else of a task is small.
+    /// The size of the payload and details. The other fields are negligible.
     pub fn bytes(&self) -> usize {
-        self.task.payload.len() + self.extras.details.as_deref().map_or(0, Details::bytes)
+        self.task.payload.len() + self.options.details.as_deref().map_or(0, Details::bytes)
     }
 }
 
@@ -118,7 +118,9 @@ impl Serialize for Creation {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         match &self.message {
             Some(message) => (self.task.payload_hash, message).serialize(to),
-            None => Err(ser::Error::custom("a task at feature level 5 requires its protobuf message")),
+            None => Err(ser::Error::custom(
+                "a task at feature level 5 requires its protobuf message",
+            )),
         }
     }
 }
@@ -126,12 +128,12 @@ impl Serialize for Creation {
 impl<'de> Deserialize<'de> for Creation {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Creation, D::Error> {
         let (payload_hash, message) = <([u8; 16], Bytes)>::deserialize(from)?;
-        let new = carried::decode_rest(&message).map_err(de::Error::custom)?;
+        let new = carried::decode_typed(&message).map_err(de::Error::custom)?;
         Ok(Creation::with_hash(new, message, payload_hash))
     }
 }
 
-/// The fields that few new tasks have.
+/// The optional features of a new task.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TaskOptions {
     pub unique: Option<UniqueKey>,
@@ -141,19 +143,19 @@ pub struct TaskOptions {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UniqueKey {
-    /// At most one task of the queue waits with this key.
+    /// At most one task with this key waits in the queue.
     pub key: String,
-    /// A running task counts, too.
+    /// Whether a running task also holds the key.
     pub running: bool,
-    /// A task that waits gives direction to the new one.
+    /// Whether the new task replaces a waiting one.
     pub replace: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Links {
-    /// The group of the task; empty if it has none.
+    /// Empty if the task has no group.
     pub group: Arc<str>,
-    /// The task that waits until this one is finished.
+    /// The task that waits for this one to finish.
     pub parent: Option<TaskId>,
 }
 

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::clocks::{DelayTime, LeaseTime, Now, WallTime};
 
-/// Persisted as postcard: variants are only ever appended, also below.
+/// Persisted as postcard: only append variants and fields, here and in the types below.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Phase {
     Scheduled,
@@ -16,20 +16,20 @@ pub enum Phase {
         due_ms: WallTime,
     },
     Completed(Completion),
-    /// The task was given up, and has lost its payload.
+    /// Discarded without its payload.
     Discarded {
         finished_ms: WallTime,
     },
     // From feature level 2 on:
-    /// Available again.
+    /// Available again after an attempt or a delay. Keeps its original position in the queue.
     AvailableAgain {
         since_ms: WallTime,
     },
-    /// Retryable, on a clock that never goes back.
-    RetryableLater {
+    /// Retryable, with the backoff measured in delay time.
+    Backoff {
         until_ms: DelayTime,
     },
-    /// Discarded with its payload, so that it can be run again.
+    /// Discarded with its payload, so that it can be retried.
     DiscardedWithPayload {
         finished_ms: WallTime,
     },
@@ -37,25 +37,25 @@ pub enum Phase {
         finished_ms: WallTime,
         has_payload: bool,
     },
-    /// Cancelled because another task with its key was created in its place.
-    CancelledForAnother {
+    /// Cancelled because a new task with the same unique key replaced it.
+    Replaced {
         finished_ms: WallTime,
     },
-    /// The task waits until others are finished. From feature level 3 on.
+    /// Waiting for its children. From feature level 3 on.
     Pending,
     // From feature level 5 on:
-    /// Available again, and behind all that were available before this wall time.
-    AvailableInLine {
+    /// Available again, behind all tasks that were available before this wall time.
+    Requeued {
         since_ms: WallTime,
     },
-    /// Available since the create, which named an earlier `not_before`.
+    /// Available since its creation, with a `not_before` in the past.
     AvailableOverdue,
-    /// Running on a lease that was given for this number of milliseconds, and not for the task's own length.
+    /// Running with a lease duration, in milliseconds, that differs from the task's own.
     RunningFor(RunningLease, u32),
 }
 
 impl Phase {
-    /// The lease of a running task, and how long it was given for, if that is not the task's own length.
+    /// The lease of a running task, and its duration if that differs from the task's own.
     pub(crate) fn running(&self) -> Option<(&RunningLease, Option<u32>)> {
         match self {
             Phase::Running(running) => Some((running, None)),
@@ -64,7 +64,7 @@ impl Phase {
         }
     }
 
-    /// The phase of a task that can be run again, once its payload has to give direction.
+    /// The phase of a discarded or cancelled task after its payload is evicted.
     pub(crate) fn without_payload(&self) -> Phase {
         match *self {
             Phase::DiscardedWithPayload { finished_ms } => Phase::Discarded { finished_ms },
@@ -81,8 +81,8 @@ impl Phase {
 pub struct RunningLease {
     pub deadline_ms: LeaseTime,
     pub holder: Arc<LeaseHolder>,
-    /// Place in the claim's answer.
-    pub place: u32,
+    /// The task's position in the claim's response.
+    pub position: u32,
 }
 
 /// Shared by the tasks of one claim.
@@ -105,7 +105,7 @@ impl Now {
         match self.level {
             ..2 => Phase::Available,
             2..5 => Phase::AvailableAgain { since_ms },
-            5.. => Phase::AvailableInLine { since_ms },
+            5.. => Phase::Requeued { since_ms },
         }
     }
 
@@ -115,7 +115,7 @@ impl Now {
             (_, ..2) => Phase::Retryable {
                 due_ms: self.wall_time_ms.after(wait_ms),
             },
-            (_, 2..) => Phase::RetryableLater {
+            (_, 2..) => Phase::Backoff {
                 until_ms: self.delay_time_ms.after(wait_ms),
             },
         }

@@ -1,4 +1,4 @@
-//! The row of one task: what is kept, hashed and written to snapshots. Its payload's bytes live elsewhere.
+//! The in-memory row of a task. Its payload is stored outside the state.
 
 use std::sync::Arc;
 
@@ -12,22 +12,21 @@ use crate::model::id::TaskId;
 use crate::model::numbers::{QueueId, Seq};
 use limits::ANSWER_ROW_BYTES;
 
-/// Persisted as `written::Written`. There are millions of them: each byte here counts.
+/// See `format/task.rs` for the stored form. There are millions of these, so every byte matters.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TaskRow {
     /// Also the key of the payload.
     pub seq: Seq,
     pub revision: u64,
     pub created_ms: WallTime,
-    /// The earliest start, as the create named it; `NONE`: at once.
+    /// The requested earliest start, or `NONE`.
     pub not_before_ms: WallTime,
     pub payload_hash: [u8; 16],
-    /// Hash of everything persisted, kept so that a change hashes a row once. Bytes, because a `u128`
-    /// would be aligned.
+    /// The cached row hash, so that a change hashes the row only once. A `u128` would add alignment padding.
     pub hash: [u8; 16],
     pub id: TaskId,
     pub texts: Arc<TaskTexts>,
-    /// The history since the create; `None` before the first claim.
+    /// `None` until it differs from the initial history, usually at the first claim.
     pub(crate) history: Option<Box<History>>,
     pub lease_ms: u32,
     pub queue: QueueId,
@@ -37,15 +36,147 @@ pub struct TaskRow {
     pub(crate) fresh: InitialPhase,
 }
 
-/// The phase of a task without a history.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum InitialPhase {
-    Scheduled,
-    Available,
-    AvailableOverdue,
+impl TaskRow {
+    pub fn history(&self) -> &History {
+        self.history.as_deref().unwrap_or(self.fresh.history())
+    }
+
+    pub fn history_mut(&mut self) -> &mut History {
+        let fresh = self.fresh.history();
+        self.history.get_or_insert_with(|| Box::new(fresh.clone()))
+    }
+
+    /// Stores the history only if it differs from the initial one.
+    pub fn set_history(&mut self, history: History) {
+        self.fresh = match history.phase {
+            Phase::Scheduled => InitialPhase::Scheduled,
+            Phase::AvailableOverdue => InitialPhase::AvailableOverdue,
+            _ => InitialPhase::Available,
+        };
+        self.history = None;
+        if *self.history() != history {
+            self.history = Some(Box::new(history));
+        }
+    }
+
+    pub(crate) fn enter(&mut self, phase: Phase) {
+        let history = self.history().clone();
+        self.set_history(History { phase, ..history });
+    }
+
+    /// Makes a delayed task available.
+    pub(crate) fn release(&mut self, now: Now) {
+        match &mut self.history {
+            Some(history) => history.phase = now.available(),
+            None => self.fresh = InitialPhase::Available,
+        }
+    }
+
+    pub fn state(&self) -> TaskState {
+        match self.history().phase {
+            Phase::Scheduled => TaskState::Scheduled,
+            Phase::Available
+            | Phase::AvailableAgain { .. }
+            | Phase::Requeued { .. }
+            | Phase::AvailableOverdue => TaskState::Available,
+            Phase::Running(_) | Phase::RunningFor(..) => TaskState::Running,
+            Phase::Retryable { .. } | Phase::Backoff { .. } => TaskState::Retryable,
+            Phase::Completed(_) => TaskState::Completed,
+            Phase::Discarded { .. } | Phase::DiscardedWithPayload { .. } => TaskState::Discarded,
+            Phase::Cancelled { .. } | Phase::Replaced { .. } => TaskState::Cancelled,
+            Phase::Pending => TaskState::Pending,
+        }
+    }
+
+    /// The wall time at which the task finished.
+    pub fn finished_ms(&self) -> Option<WallTime> {
+        match &self.history().phase {
+            Phase::Completed(done) => Some(done.finished_ms),
+            Phase::Discarded { finished_ms }
+            | Phase::DiscardedWithPayload { finished_ms }
+            | Phase::Cancelled { finished_ms, .. }
+            | Phase::Replaced { finished_ms } => Some(*finished_ms),
+            _ => None,
+        }
+    }
+
+    /// Describes the payload, if it is still stored.
+    pub fn payload(&self) -> Option<PayloadFacts> {
+        let is_gone = matches!(
+            self.history().phase,
+            Phase::Completed(_)
+                | Phase::Discarded { .. }
+                | Phase::Replaced { .. }
+                | Phase::Cancelled {
+                    has_payload: false,
+                    ..
+                }
+        );
+        (!is_gone).then_some(PayloadFacts {
+            seq: self.seq.0,
+            bytes: self.payload_bytes as usize,
+            hash: self.payload_hash,
+        })
+    }
+
+    /// The task's position among the available tasks of its queue. Up to feature level 4, a task that becomes available
+    /// again keeps its position.
+    pub fn order(&self) -> DispatchOrder {
+        let first_ms = match self.not_before_ms {
+            WallTime::NONE => self.created_ms,
+            not_before_ms => not_before_ms,
+        };
+        let since_ms = match self.history().phase {
+            // The task may have been run before its `not_before`.
+            Phase::AvailableAgain { since_ms } => first_ms.min(since_ms),
+            Phase::Requeued { since_ms } => since_ms,
+            Phase::AvailableOverdue => self.created_ms,
+            _ => first_ms,
+        };
+        DispatchOrder {
+            priority: self.priority,
+            since_ms,
+            seq: self.seq,
+        }
+    }
+
+    /// The wall time since which an available task has been claimable.
+    pub fn available_since_ms(&self) -> WallTime {
+        match self.history().phase {
+            Phase::AvailableAgain { since_ms } | Phase::Requeued { since_ms } => since_ms,
+            _ => self.created_ms.max(self.not_before_ms),
+        }
+    }
+
+    /// An upper bound on the task's size in a response. Only a `full` response includes the payload and result.
+    pub fn response_bytes(&self, full: bool) -> u64 {
+        let result = match &self.history().phase {
+            Phase::Completed(done) => done.result.len(),
+            _ => 0,
+        };
+        let error = self.history().error.as_ref();
+        let texts = self.texts.kind.len()
+            + self.texts.content_type.len()
+            + error.map_or(0, |text| text.len());
+        let bytes = match full {
+            true => self.payload_bytes as usize + result,
+            false => 0,
+        };
+        (ANSWER_ROW_BYTES + texts + bytes) as u64
+    }
+
+    /// The size of the result and last error, which stay in memory with the row.
+    pub fn result_bytes(&self) -> u64 {
+        let history = self.history();
+        let result = match &history.phase {
+            Phase::Completed(done) => done.result.len(),
+            _ => 0,
+        };
+        (result + history.error.as_ref().map_or(0, |text| text.len())) as u64
+    }
 }
 
-/// Shared by the tasks of a queue.
+/// Interned per queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TaskTexts {
     pub kind: Box<str>,
@@ -55,15 +186,46 @@ pub struct TaskTexts {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct History {
     pub phase: Phase,
-    /// Attempts that ended in a fail.
+    /// Failed attempts.
     pub failures: u32,
-    /// Leases that ran out.
+    /// Lease expirations.
     pub abandonments: u32,
     /// The token of the current or last lease.
     pub token: u64,
-    /// Makes the last settle idempotent, also after a failure that will be retried.
+    /// Makes the last settle idempotent, even after a failure that will be retried.
     pub last_settle: Option<LastSettle>,
     pub error: Option<Box<str>>,
+}
+
+impl History {
+    /// Whether the last lease settled the task.
+    pub fn is_settled(&self) -> bool {
+        let last = self.last_settle;
+        last.is_some_and(|last| last.token == self.token)
+    }
+
+    /// Marks the last lease as released, so that a late settle under it is rejected.
+    pub(crate) fn end_lease(&mut self, revision: u64) {
+        if self.token != 0 && !self.is_settled() {
+            self.last_settle = Some(LastSettle {
+                token: self.token,
+                kind: SettleKind::Release,
+                state: TaskState::Available,
+                revision,
+            });
+        }
+    }
+
+    const fn fresh(phase: Phase) -> History {
+        History {
+            phase,
+            failures: 0,
+            abandonments: 0,
+            token: 0,
+            last_settle: None,
+            error: None,
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,28 +243,15 @@ pub enum SettleKind {
     Release,
 }
 
-impl History {
-    /// Whether the last lease has settled the task.
-    pub fn is_settled(&self) -> bool {
-        let last = self.last_settle;
-        last.is_some_and(|last| last.token == self.token)
-    }
-
-    /// Lets no late result of the last lease count, as if the task had been released.
-    pub(crate) fn end_lease(&mut self, revision: u64) {
-        if self.token != 0 && !self.is_settled() {
-            self.last_settle = Some(LastSettle {
-                token: self.token,
-                kind: SettleKind::Release,
-                state: TaskState::Available,
-                revision,
-            });
-        }
-    }
+/// The phase of a task without a history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum InitialPhase {
+    Scheduled,
+    Available,
+    AvailableOverdue,
 }
 
 impl InitialPhase {
-    /// The phase that a create gives to a task.
     pub fn new(not_before_ms: WallTime, now: Now) -> InitialPhase {
         match not_before_ms {
             WallTime::NONE => InitialPhase::Available,
@@ -121,162 +270,10 @@ impl InitialPhase {
     }
 }
 
-impl History {
-    const fn fresh(phase: Phase) -> History {
-        History {
-            phase,
-            failures: 0,
-            abandonments: 0,
-            token: 0,
-            last_settle: None,
-            error: None,
-        }
-    }
-}
-
-/// Priority 0 first, then the task that is available longest, then the order of creation.
+/// Sorts by priority (0 first), then by time available, then by creation order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DispatchOrder {
     pub priority: u8,
     pub since_ms: WallTime,
     pub seq: Seq,
-}
-
-impl TaskRow {
-    pub fn history(&self) -> &History {
-        self.history.as_deref().unwrap_or(self.fresh.history())
-    }
-
-    pub fn history_mut(&mut self) -> &mut History {
-        let fresh = self.fresh.history();
-        self.history.get_or_insert_with(|| Box::new(fresh.clone()))
-    }
-
-    /// A history that says no more than its absence is not kept.
-    pub fn set_history(&mut self, history: History) {
-        self.fresh = match history.phase {
-            Phase::Scheduled => InitialPhase::Scheduled,
-            Phase::AvailableOverdue => InitialPhase::AvailableOverdue,
-            _ => InitialPhase::Available,
-        };
-        self.history = None;
-        if *self.history() != history {
-            self.history = Some(Box::new(history));
-        }
-    }
-
-    pub(crate) fn enter(&mut self, phase: Phase) {
-        let history = self.history().clone();
-        self.set_history(History { phase, ..history });
-    }
-
-    /// A waiting task becomes available.
-    pub(crate) fn release(&mut self, now: Now) {
-        match &mut self.history {
-            Some(history) => history.phase = now.available(),
-            None => self.fresh = InitialPhase::Available,
-        }
-    }
-
-    pub fn state(&self) -> TaskState {
-        match self.history().phase {
-            Phase::Scheduled => TaskState::Scheduled,
-            Phase::Available
-            | Phase::AvailableAgain { .. }
-            | Phase::AvailableInLine { .. }
-            | Phase::AvailableOverdue => TaskState::Available,
-            Phase::Running(_) | Phase::RunningFor(..) => TaskState::Running,
-            Phase::Retryable { .. } | Phase::RetryableLater { .. } => TaskState::Retryable,
-            Phase::Completed(_) => TaskState::Completed,
-            Phase::Discarded { .. } | Phase::DiscardedWithPayload { .. } => TaskState::Discarded,
-            Phase::Cancelled { .. } | Phase::CancelledForAnother { .. } => TaskState::Cancelled,
-            Phase::Pending => TaskState::Pending,
-        }
-    }
-
-    /// Wall time at which the task was settled for good.
-    pub fn finished_ms(&self) -> Option<WallTime> {
-        match &self.history().phase {
-            Phase::Completed(done) => Some(done.finished_ms),
-            Phase::Discarded { finished_ms }
-            | Phase::DiscardedWithPayload { finished_ms }
-            | Phase::Cancelled { finished_ms, .. }
-            | Phase::CancelledForAnother { finished_ms } => Some(*finished_ms),
-            _ => None,
-        }
-    }
-
-    /// The facts of the task's payload, while the store holds it.
-    pub fn payload(&self) -> Option<PayloadFacts> {
-        let is_gone = matches!(
-            self.history().phase,
-            Phase::Completed(_)
-                | Phase::Discarded { .. }
-                | Phase::CancelledForAnother { .. }
-                | Phase::Cancelled {
-                    has_payload: false,
-                    ..
-                }
-        );
-        (!is_gone).then_some(PayloadFacts {
-            seq: self.seq.0,
-            bytes: self.payload_bytes as usize,
-            hash: self.payload_hash,
-        })
-    }
-
-    /// Place among the available tasks of its queue. Up to feature level 4, a task that comes back keeps its place.
-    pub fn order(&self) -> DispatchOrder {
-        let first_ms = match self.not_before_ms {
-            WallTime::NONE => self.created_ms,
-            not_before_ms => not_before_ms,
-        };
-        let since_ms = match self.history().phase {
-            // A task that was run before its time.
-            Phase::AvailableAgain { since_ms } => first_ms.min(since_ms),
-            Phase::AvailableInLine { since_ms } => since_ms,
-            Phase::AvailableOverdue => self.created_ms,
-            _ => first_ms,
-        };
-        DispatchOrder {
-            priority: self.priority,
-            since_ms,
-            seq: self.seq,
-        }
-    }
-
-    /// Wall time since which a claim could get the task, if one can.
-    pub fn available_since_ms(&self) -> WallTime {
-        match self.history().phase {
-            Phase::AvailableAgain { since_ms } | Phase::AvailableInLine { since_ms } => since_ms,
-            _ => self.created_ms.max(self.not_before_ms),
-        }
-    }
-
-    /// The most bytes that the task takes in an answer; only a `full` one has payload and result.
-    pub fn response_bytes(&self, full: bool) -> u64 {
-        let result = match &self.history().phase {
-            Phase::Completed(done) => done.result.len(),
-            _ => 0,
-        };
-        let error = self.history().error.as_ref();
-        let texts = self.texts.kind.len()
-            + self.texts.content_type.len()
-            + error.map_or(0, |text| text.len());
-        let bytes = match full {
-            true => self.payload_bytes as usize + result,
-            false => 0,
-        };
-        (ANSWER_ROW_BYTES + texts + bytes) as u64
-    }
-
-    /// Bytes of result and error text, which stay in memory with the row.
-    pub fn kept_bytes(&self) -> u64 {
-        let history = self.history();
-        let result = match &history.phase {
-            Phase::Completed(done) => done.result.len(),
-            _ => 0,
-        };
-        (result + history.error.as_ref().map_or(0, |text| text.len())) as u64
-    }
 }

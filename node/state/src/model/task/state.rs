@@ -11,14 +11,14 @@ use taskstore_api::v1;
 /// create ─▶ scheduled ─due─▶ available ─claim─▶ running ─complete─▶ completed
 ///                               ▲  ▲   ▲          │ │ │
 ///                               │  │   └─release──┘ │ └─fail, attempts left─▶ retryable ─due─┐
-///                               │  └──lease ran out─┤                                        │
-///                               │                   └─fail for good, abandoned─▶ discarded   │
+///                               │  └──lease expired─┤                                        │
+///                               │                   └─out of attempts, discard─▶ discarded   │
 ///                               └────────────────────────────────────────────────────────────┘
 /// ```
 ///
-/// From feature level 2 on, a task whose lease ran out is retryable first, each unfinished one can be cancelled, and a
-/// discarded or cancelled one can be run again. From level 3 on, a task that others name as their parent is pending
-/// until they are finished.
+/// `Discarded` is the dead-letter state. From feature level 2 on, a task whose lease expires becomes retryable first,
+/// any unfinished task can be cancelled, and a discarded or cancelled task can be retried. From level 3 on, a parent is
+/// pending until its children finish.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum TaskState {
     Scheduled,
@@ -29,12 +29,11 @@ pub enum TaskState {
     Discarded,
     /// From feature level 2 on.
     Cancelled,
-    /// Waits until other tasks are finished. From feature level 3 on.
+    /// Waiting for its children. From feature level 3 on.
     Pending,
 }
 
 impl TaskState {
-    /// The number of states.
     pub const COUNT: usize = TaskState::Pending as usize + 1;
     pub const ALL: [TaskState; TaskState::COUNT] = [
         TaskState::Scheduled,

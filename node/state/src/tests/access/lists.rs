@@ -1,4 +1,4 @@
-//! Lists and changes show what a caller may read, and name nothing else.
+//! Lists and watches return only what the caller may read, and reveal no other names.
 
 use limits::{BATCH_ITEMS_MAX, LIST_SCAN_ROWS_MAX};
 use prost::Message;
@@ -10,7 +10,7 @@ use crate::query::{QueueCursor, QueueFilter};
 use crate::testing::records::put;
 
 #[test]
-fn records_are_those_that_the_prefix_and_the_rules_have_in_common() {
+fn record_lists_are_filtered_by_prefix_and_permissions() {
     let mut world = world();
     for text in ["flags", "flags2", "sessions/a", "sessions/b", "zoo"] {
         world.done(vec![put(text, "v")]);
@@ -57,7 +57,7 @@ fn records_are_those_that_the_prefix_and_the_rules_have_in_common() {
 }
 
 #[test]
-fn a_page_of_changes_ends_with_no_key_that_is_hidden() {
+fn a_watch_cursor_never_reveals_a_hidden_key() {
     let mut world = world();
     world.done(vec![put("flags", "v")]);
     for first in (0..2 * LIST_SCAN_ROWS_MAX).step_by(BATCH_ITEMS_MAX) {
@@ -86,7 +86,7 @@ fn a_page_of_changes_ends_with_no_key_that_is_hidden() {
 }
 
 #[test]
-fn queues_are_those_that_the_prefix_and_the_rules_have_in_common() {
+fn queue_lists_are_filtered_by_prefix_and_permissions() {
     let world = world();
     let listed = |by: &str, prefix: &str, from: &str, size| {
         let filter = QueueFilter {
@@ -118,7 +118,7 @@ fn queues_are_those_that_the_prefix_and_the_rules_have_in_common() {
 }
 
 #[test]
-fn schedules_are_those_whose_queues_the_caller_may_read() {
+fn schedule_lists_are_filtered_by_queue_permissions() {
     let mut world = world();
     let mut set = |text: &str, queue: &str| {
         let schedule = v1::Schedule {

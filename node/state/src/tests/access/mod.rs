@@ -1,4 +1,4 @@
-//! Tables of who may do what.
+//! Authorization tests.
 
 mod lists;
 mod sqs;
@@ -34,7 +34,7 @@ fn rule(to: &str, may: &[Permission]) -> AccessRule {
     }
 }
 
-/// The rules that the manual shows, and some more.
+/// The rules from the manual, plus a few more.
 fn access() -> AccessPolicy {
     use Permission::{Create, Manage, Read, Work};
     let in_queues = |to, may: &[Permission], queues| AccessRule {
@@ -96,10 +96,10 @@ fn a_rule_grants_what_it_names_and_nothing_else() {
         ("nobody", Read, Scope::Store, false),
     ];
     let access = access();
-    for (caller, right, scope, expected) in table {
-        let said = access.may(&token(caller), right, &scope);
-        assert_eq!(said, expected, "{caller} {right} {scope}");
-        let denied = access.check(&token(caller), right, scope);
+    for (caller, permission, scope, expected) in table {
+        let said = access.may(&token(caller), permission, &scope);
+        assert_eq!(said, expected, "{caller} {permission} {scope}");
+        let denied = access.check(&token(caller), permission, scope);
         assert_eq!(denied.is_ok(), expected);
     }
     let account = Caller::ServiceAccount {
@@ -113,7 +113,7 @@ fn a_rule_grants_what_it_names_and_nothing_else() {
 }
 
 #[test]
-fn a_star_stands_at_the_end_and_patterns_lie_within_each_other() {
+fn wildcards_are_trailing_and_patterns_nest() {
     for bad in ["", "a*b", "*a", "**"] {
         assert_eq!(Pattern::parse(bad), None, "{bad}");
     }
@@ -163,7 +163,7 @@ fn lease(text: &str, token: Token) -> Lease {
 }
 
 #[test]
-fn a_lease_token_proves_no_right() {
+fn a_lease_token_grants_no_permission() {
     let mut world = world();
     let claimed = world.claim(claim_of(&["mail", "orders"], "c", 3));
     let token_of = claimed[0].token;
@@ -183,7 +183,7 @@ fn a_lease_token_proves_no_right() {
         Outcome::Extended(result) => result.map(drop),
         other => panic!("{other:?}"),
     };
-    // A reader learns which right is missing, and whoever may not read learns nothing.
+    // A caller with `Read` learns which permission is missing. Other callers learn nothing.
     let told = of(world.one(called("web", settle("m1"))));
     assert!(matches!(told, Err(Rejection::NotAllowed(_))), "{told:?}");
     assert_eq!(
@@ -200,7 +200,7 @@ fn a_lease_token_proves_no_right() {
 }
 
 #[test]
-fn people_act_on_the_tasks_that_they_manage() {
+fn actions_require_manage_on_the_queue_of_the_task() {
     let mut world = world();
     let cancel = || {
         Command::Act(TaskAction {
@@ -220,7 +220,7 @@ fn people_act_on_the_tasks_that_they_manage() {
 }
 
 #[test]
-fn a_child_needs_the_right_on_the_queue_of_its_parent() {
+fn a_child_requires_create_on_the_queue_of_its_parent() {
     let mut world = world();
     world.create_tied(name("orders"), "p", "first");
     world.create_tied(name("mail"), "q", "second");
@@ -236,7 +236,7 @@ fn a_child_needs_the_right_on_the_queue_of_its_parent() {
         queue: name("mail"),
         tasks: vec![child("c1", "p"), child("c2", "q")],
     };
-    match world.one(called("web", Command::CreateTied(create))) {
+    match world.one(called("web", Command::CreateLinked(create))) {
         Outcome::Created(results) => {
             assert_eq!(results[0], Err(Rejection::TaskNotFound { id: id("p") }));
             assert!(results[1].is_ok(), "{results:?}");
@@ -261,13 +261,13 @@ impl World {
                 (task(first), (None, links).into()).into(),
             ],
         };
-        let made = self.one(Command::CreateTied(create));
+        let made = self.one(Command::CreateLinked(create));
         assert!(matches!(made, Outcome::Created(made) if made.iter().all(Result::is_ok)));
     }
 }
 
 #[test]
-fn a_write_is_refused_for_the_task_that_its_caller_may_not_touch() {
+fn a_transaction_on_an_unauthorized_task_is_rejected() {
     let mut world = world();
     let claimed = world.claim(claim_of(&["mail", "orders"], "c", 3));
     let token_of = claimed[0].token;
@@ -313,7 +313,7 @@ fn a_write_is_refused_for_the_task_that_its_caller_may_not_touch() {
 }
 
 #[test]
-fn a_repeated_claim_gets_tasks_of_its_own_queues_alone() {
+fn a_retried_claim_gets_only_tasks_of_its_own_queues() {
     let mut world = world();
     let ids = |claimed: Vec<crate::commands::Claimed<crate::legacy::LegacyTask>>| {
         let ids = claimed.into_iter().map(|one| one.task.id.to_string());
@@ -329,7 +329,7 @@ fn a_repeated_claim_gets_tasks_of_its_own_queues_alone() {
     );
 }
 
-/// Sets issuers with these keys in turn, hours later and with a text for what leaked, and checks which keys count then.
+/// Sets issuers with these keys in turn, hours apart and with a `revoked` value, and checks which keys remain valid.
 fn check_keys(steps: &[(Option<&str>, &str, u64, &str)]) {
     let mut world = world();
     for (place, (keys, revoked, hours, expected)) in steps.iter().enumerate() {
@@ -353,7 +353,7 @@ fn check_keys(steps: &[(Option<&str>, &str, u64, &str)]) {
 }
 
 #[test]
-fn replaced_keys_count_for_a_day_unless_they_are_revoked() {
+fn replaced_keys_stay_valid_for_a_day_unless_revoked() {
     check_keys(&[
         (Some("a"), "", 0, "a"),
         (Some("b"), "", 1, "b a"),
@@ -362,18 +362,18 @@ fn replaced_keys_count_for_a_day_unless_they_are_revoked() {
         (Some("c"), "", 22, "c b"),
         (Some("c"), "leaked", 0, "c"),
         (Some("d"), "leaked", 1, "d c"),
-        // Somebody tidies up the spec.
+        // The field is removed from the spec.
         (Some("d"), "", 1, "d c"),
     ]);
 }
 
 #[test]
-fn a_revoked_key_ends_with_the_first_issuer_that_can_be_read() {
+fn revocation_takes_effect_with_the_next_fetched_issuer() {
     check_keys(&[
         (Some("a"), "", 0, "a"),
         (Some("b"), "", 1, "b a"),
         (None, "", 1, "b a"),
-        // Either a or b has leaked, and callers with b may be good ones.
+        // Either a or b has leaked, and callers with b may be legitimate.
         (None, "leaked", 1, "b"),
         (None, "leaked", 48, "b"),
         (Some("c"), "leaked", 1, "c"),
@@ -383,7 +383,7 @@ fn a_revoked_key_ends_with_the_first_issuer_that_can_be_read() {
 }
 
 #[test]
-fn a_store_that_begins_with_a_backup_lets_nobody_in_that_its_rules_named() {
+fn a_restored_store_denies_the_callers_of_its_old_rules() {
     let mut world = world();
     world.state.reset_access();
     let row = world.state.access().expect("still closed");

@@ -5,9 +5,9 @@ use crate::testing::records::put;
 
 /// Each caller has one permission on `mail` and `in-*`. `keys` has every key, and no queue.
 fn access() -> AccessPolicy {
-    let mut rules = Vec::from(Permission::ALL.map(|right| AccessRule {
+    let mut rules = Vec::from(Permission::ALL.map(|permission| AccessRule {
         queues: patterns(&["mail", "in-*"]),
-        ..rule(&right.to_string(), &[right])
+        ..rule(&permission.to_string(), &[permission])
     }));
     for caller in ["keys", "Read"] {
         rules.push(AccessRule {
@@ -36,15 +36,15 @@ fn a_record_needs_a_permission_on_its_queue() {
         (Write, "sqs/other", "Read keys"),
     ];
     let access = access();
-    for (right, text, expected) in table {
+    for (permission, text, expected) in table {
         let allowed = |namespace| {
             let scope = Scope::Record(name(namespace), key(text));
             let callers = ["Create", "Work", "Read", "Write", "Manage", "keys"].into_iter();
-            let callers = callers.filter(|caller| access.may(&token(caller), right, &scope));
+            let callers = callers.filter(|caller| access.may(&token(caller), permission, &scope));
             callers.collect::<Vec<_>>().join(" ")
         };
-        assert_eq!(allowed("ns"), expected, "{right} {text}");
-        assert_eq!(allowed("other"), "", "{right} {text}");
+        assert_eq!(allowed("ns"), expected, "{permission} {text}");
+        assert_eq!(allowed("other"), "", "{permission} {text}");
     }
 }
 

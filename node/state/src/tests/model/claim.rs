@@ -165,7 +165,7 @@ impl Model {
     }
 }
 
-/// A limit of 0 is none.
+/// A limit of 0 means unlimited.
 fn is_reached(count: u64, limit: u32) -> bool {
     limit != 0 && count >= u64::from(limit)
 }

@@ -11,9 +11,9 @@ impl Model {
         &mut self,
         queue: &Name,
         new: &NewTask,
-        extras: &TaskOptions,
+        options: &TaskOptions,
     ) -> Result<Creation, Reason> {
-        self.within_limits(queue, new, |model| model.insert(queue, new, extras))
+        self.within_limits(queue, new, |model| model.insert(queue, new, options))
     }
 
     /// A transaction that settles a task and creates its successor.
@@ -41,7 +41,7 @@ impl Model {
         self.check_store_limit(new)?;
         self.within_limits(queue, new, |model| {
             model.settle(at, &settle)?;
-            model.insert(queue, new, &create.new.extras).map(drop)
+            model.insert(queue, new, &create.new.options).map(drop)
         })
     }
 
@@ -74,11 +74,11 @@ impl Model {
         &mut self,
         queue: &Name,
         new: &NewTask,
-        extras: &TaskOptions,
+        options: &TaskOptions,
     ) -> Result<Creation, Reason> {
         let body = format!("{queue} {new:?}");
-        let key = extras.unique.as_ref().map(|unique| unique.key.clone());
-        let named_parent = extras.links.parent.as_ref();
+        let key = options.unique.as_ref().map(|unique| unique.key.clone());
+        let named_parent = options.links.parent.as_ref();
         let parent = named_parent.map(|id| Some(self.tasks[self.find(&id.to_string())?].clone()));
         if let Some(at) = self.find(&new.id.to_string()) {
             let task = &self.tasks[at];
@@ -92,7 +92,7 @@ impl Model {
             if task.body != body
                 || !has_same_key
                 || !has_same_parent
-                || task.group != *extras.links.group
+                || task.group != *options.links.group
             {
                 return Err(Reason::Duplicate);
             }
@@ -102,7 +102,7 @@ impl Model {
             };
         }
         let mut replaced = None;
-        if let Some(unique) = &extras.unique {
+        if let Some(unique) = &options.unique {
             let holder = self.tasks.iter().find(|task| {
                 let has_key = task.key == key && task.queue == queue.as_str();
                 let is_live = task.is_unfinished() && !self.is_expired(task);
@@ -133,7 +133,7 @@ impl Model {
         self.last_seq += 1;
         let is_scheduled = new.not_before_ms > self.wall;
         let is_timed = is_scheduled || self.level < 5 && new.not_before_ms != 0;
-        let details = extras.details.as_deref().cloned().unwrap_or_default();
+        let details = options.details.as_deref().cloned().unwrap_or_default();
         let parent = parent.map(|parent| parent.seq);
         self.tasks.push(Task {
             seq: self.last_seq,
@@ -146,7 +146,7 @@ impl Model {
             lease_ms: new.lease_ms,
             attempts_max: new.attempts_max,
             key,
-            group: extras.links.group.to_string(),
+            group: options.links.group.to_string(),
             parent,
             timeout_ms: details.run_ms_max,
             start_by: details.start_by_ms.0,

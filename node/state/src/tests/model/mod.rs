@@ -146,7 +146,7 @@ impl Model {
             }
             Command::CreateUnique(create) | Command::CreateTasks(create) => {
                 let tasks = create.tasks.iter();
-                let tasks = tasks.map(|new| self.create(&create.queue, &new.task, &new.extras));
+                let tasks = tasks.map(|new| self.create(&create.queue, &new.task, &new.options));
                 Expected::Created(tasks.collect())
             }
             Command::Claim(claim) => Expected::Claimed(self.claim(at, claim, actual)),

@@ -77,9 +77,11 @@ impl From<Outcome> for Expected {
                 Expected::States(states.collect())
             }
             Outcome::Extended(result) => Expected::Extended(result.map_err(reason)),
-            Outcome::Written(result) => {
-                Expected::Done(result.map(drop).map_err(|refused| reason(refused.why)))
-            }
+            Outcome::Written(result) => Expected::Done(
+                result
+                    .map(drop)
+                    .map_err(|refused| reason(refused.rejection)),
+            ),
             Outcome::Queue(result) => Expected::Done(result.map(drop).map_err(reason)),
             Outcome::Done => Expected::Done(Ok(())),
             other => panic!("no history returns {other:?}"),

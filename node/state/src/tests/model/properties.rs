@@ -175,7 +175,7 @@ fn compare_tasks(world: &World, model: &Model) -> Checked {
     Ok(())
 }
 
-/// A waiting claim is proposed when its queue is reported as ready_queues and has available tasks. So both must hold whenever
+/// A waiting claim is proposed when its queue is reported as ready and has available tasks. So both must hold whenever
 /// more tasks can be claimed than before.
 fn compare_queues(world: &mut World, model: &Model, last_claimable: &mut [u64]) -> Checked {
     let (namespace, ready_queues) = (name("ns"), world.state.take_ready_queues());

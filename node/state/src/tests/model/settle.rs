@@ -48,7 +48,7 @@ impl Model {
         }
     }
 
-    /// A lease that ran out is still good for as long as nobody else has had the task.
+    /// An expired lease remains valid until someone else claims the task.
     fn leased(&self, at: LogPosition, lease: &Lease, completes: bool) -> Result<Task, Reason> {
         let task = &self.tasks[self.find(&lease.id.to_string()).ok_or(Reason::NotFound)?];
         let has_settled = task.settled.is_some_and(|last| last.0 == task.token);

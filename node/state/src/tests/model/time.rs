@@ -1,4 +1,4 @@
-//! What the model does as time passes: leases run out, tasks fall due or expire, and old ones are deleted.
+//! The model's timers: leases expire, tasks become due or expire, and old ones are deleted.
 
 use super::{Model, Task};
 use crate::commands::{Entry, SettleAction};

@@ -1,8 +1,7 @@
-//! Members of two releases serve together, so an entry has to lead to the same state in each of them until the feature
-//! level is raised.
+//! During a rolling upgrade, every release must apply an entry identically until the feature level is raised.
 //!
-//! `level-N.log` has thousands of random commands at feature level N, and before them some at the level below. It was
-//! recorded with the first release of that level. Each later one has to come to the same hash after every entry.
+//! `level-N.log` holds thousands of random commands at feature level N, preceded by some at the level below. It was
+//! recorded with the first release of that level, and every later release must reach the same hash after each entry.
 
 use super::*;
 use crate::commands::TaskFilter;
@@ -12,10 +11,10 @@ mod player;
 
 use self::player::Player;
 
-/// What a log has for each entry: its bytes, and half of the state's hash after it.
+/// One logged entry: its bytes, and half of the state hash after it.
 type Recorded = (Vec<u8>, u64);
 
-/// So small that the random commands reach every one of them.
+/// Small enough that the random commands reach every limit.
 fn bounds() -> Limits {
     Limits {
         task_rows_max: 150,
@@ -54,10 +53,10 @@ fn half_hash(state: &State) -> u64 {
 }
 
 #[test]
-fn recorded_entries_lead_to_the_states_that_they_led_to() {
+fn recorded_logs_replay_to_the_same_hashes() {
     for (level, log) in (1..).zip(LOGS) {
         let log: Vec<Recorded> = postcard::from_bytes(log).expect("a recorded log");
-        let mut state = State::with_bounds(bounds());
+        let mut state = State::with_limits(bounds());
         let (mut effects, mut commands) = (Vec::new(), 0);
         let entries = log.len() as u64;
         for (place, (entry, hash)) in log.into_iter().enumerate() {
@@ -72,7 +71,7 @@ fn recorded_entries_lead_to_the_states_that_they_led_to() {
         if level >= 5 {
             continue;
         }
-        // Stores below level 5 are open to everybody. An upgrade must not close them.
+        // Stores below level 5 have no authorization, and an upgrade must not enable it.
         let raise = Entry {
             lease_time_ms: 0,
             wall_time_ms: 0,
@@ -86,11 +85,11 @@ fn recorded_entries_lead_to_the_states_that_they_led_to() {
     }
 }
 
-/// Names a file for the log of the newest level, to be recorded once with the first release of that level.
+/// The variable that names a file to record the newest level's log in, once, for its first release.
 const RECORD: &str = "TASKSTORE_RECORD";
 
-/// Plays random entries, at first at the level below. Whatever they are, hash and index are those of the rows, so a member
-/// that loads a snapshot goes on like the others.
+/// Applies random entries, starting at the level below. The hash and indexes must always match the rows, so that a
+/// member that loads a snapshot behaves like the others.
 fn play(seed: u64, entries: u32) -> Vec<Recorded> {
     let mut world = World::with(bounds());
     let mut player = Player::new(seed);
@@ -126,9 +125,9 @@ fn random_entries_leave_a_state_that_can_be_loaded() {
     }
 }
 
-/// Members that differ in one of these numbers refuse different commands.
+/// Members that differ in any of these limits would reject different commands.
 #[test]
-fn the_bounds_of_a_store_are_the_same_in_every_release() {
+fn store_limits_are_the_same_in_every_release() {
     let expected = Limits {
         feature_level_max: FEATURE_LEVEL,
         task_rows_max: 4_000_000,

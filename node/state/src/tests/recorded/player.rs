@@ -1,5 +1,5 @@
-//! Makes random entries of every command that a feature level has, with the leases and revisions that a state has
-//! given. Their clocks go on, jump and go back, and their tasks and records fill small stores.
+//! Generates random entries with every command of a feature level, using leases and revisions that the state has
+//! issued. Their clocks advance, jump and go back, and their tasks and records fill small stores.
 
 use prost::Message;
 use taskstore_api::v1;
@@ -18,7 +18,7 @@ use crate::testing::records::key;
 
 pub struct Player {
     numbers: u64,
-    /// The leases that claims have given, the newest last.
+    /// The leases issued so far, newest last.
     leases: Vec<(Name, TaskId, Token)>,
     last_write: Option<Write>,
     made: u64,
@@ -37,7 +37,7 @@ impl Player {
         }
     }
 
-    /// Moves the clocks of the world, and returns the commands of its next entry.
+    /// Advances the world's clocks, and returns the commands of its next entry.
     pub fn entry(&mut self, world: &mut World) -> Vec<Command> {
         let passed_ms = match self.below(40) {
             0 => 400_000,
@@ -55,7 +55,7 @@ impl Player {
         (0..count).map(|_| self.called(world)).collect()
     }
 
-    /// From level 5 on, some commands have a caller, who may have few rights.
+    /// From level 5 on, some commands have a caller with limited permissions.
     fn called(&mut self, world: &World) -> Command {
         let command = self.command(world);
         if world.state.feature_level() < 5 || self.below(6) > 0 {
@@ -81,7 +81,7 @@ impl Player {
         })
     }
 
-    /// Takes note of the leases that a claim has given.
+    /// Records the leases that a claim has issued.
     pub fn hear(&mut self, outcomes: &[Outcome]) {
         for outcome in outcomes {
             if let Outcome::Claimed(claimed) = outcome {
@@ -133,7 +133,7 @@ impl Player {
                 }),
             }),
             50..80 => self.write(world),
-            80..88 => Command::CreateTied(CreateTasks {
+            80..88 => Command::CreateLinked(CreateTasks {
                 namespace: self.namespace(),
                 queue: self.queue(),
                 tasks: self.some(3, |player| {
@@ -206,7 +206,7 @@ impl Player {
         (0..count).map(|_| make(self)).collect()
     }
 
-    /// A number from 0 on, the same for a seed on every machine.
+    /// A random number that is the same for a seed on every machine.
     fn below<N: TryInto<u64> + TryFrom<u64>>(&mut self, end: N) -> N {
         self.numbers = self.numbers.wrapping_mul(6_364_136_223_846_793_005);
         self.numbers = self.numbers.wrapping_add(1_442_695_040_888_963_407);
@@ -295,7 +295,7 @@ impl Player {
         })
     }
 
-    /// Mostly one that was given lately, sometimes one that nobody has.
+    /// Usually a recent one, and sometimes an invalid one.
     fn lease(&mut self) -> Lease {
         let is_known = !self.leases.is_empty() && self.below(20) > 0;
         let place = self.below(self.leases.len().max(1));
@@ -405,7 +405,7 @@ impl Player {
                     message.id = row.task_id(row.next_ms).to_string();
                     message.parent.clear();
                     let mut new = Creation::new(message);
-                    new.extras.details.take_if(|_| is_first_level);
+                    new.options.details.take_if(|_| is_first_level);
                     ScheduleTick {
                         name: row.name.clone(),
                         revision: row.revision - u64::from(self.below(10) == 0),
@@ -450,7 +450,7 @@ impl Player {
         Command::Write(write)
     }
 
-    /// A key, and the revision and the token that its record has.
+    /// A key, with its record's revision and lease token.
     fn key(&mut self, world: &World, namespace: &Name) -> (Key, u64, Token) {
         let key = key(&self.below(50).to_string());
         let found = world.state.record(namespace, &key);
@@ -523,7 +523,7 @@ impl Player {
                 queue: self.queue(),
                 new: Creation::new(self.message(world)),
             }),
-            _ => Effect::CreateTied(CreateEffect {
+            _ => Effect::CreateLinked(CreateEffect {
                 queue: self.queue(),
                 new: (self.task(world), (self.unique(), self.links()).into()).into(),
             }),

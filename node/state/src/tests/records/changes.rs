@@ -1,10 +1,10 @@
-//! Lists and changes.
+//! Lists and watches.
 
 use super::*;
 use crate::query::{Compacted, RecordChanges};
 
 impl World {
-    /// A page that has room for everything.
+    /// A page that is large enough for everything.
     pub fn changes(&self, prefix: &str, after: u64) -> Result<Vec<RecordChange>, Compacted> {
         let page = self.page(prefix, after, None, 1_000)?;
         assert!(!page.more && page.revision == self.state.revision());
@@ -80,7 +80,7 @@ fn records_are_listed_by_key_in_pages_and_from_both_ends() {
 }
 
 #[test]
-fn each_changed_key_is_told_once_with_its_newest_value() {
+fn each_changed_key_is_reported_once_with_its_newest_value() {
     let mut world = World::of_records();
     world.done(vec![put("a", "1"), put("b", "1"), put("c", "1")]);
     let listed = world.state.revision();
@@ -97,7 +97,7 @@ fn each_changed_key_is_told_once_with_its_newest_value() {
     assert_eq!(world.changes("b", last), Ok(vec![]));
     assert_eq!(world.changes("c", listed), Ok(vec![]));
     assert_eq!(world.changes("", world.state.revision()), Ok(vec![]));
-    // A key that comes back is no removed one any more.
+    // A recreated key is no longer reported as deleted.
     world.done(vec![put("b", "4")]);
     let changes = world.changes("b", listed).expect("kept");
     assert!(changes.len() == 1 && !changes[0].removed);
@@ -129,7 +129,7 @@ fn pages_of_changes_end_inside_a_revision_and_miss_nothing() {
 }
 
 #[test]
-fn who_missed_a_mark_that_was_dropped_has_to_list_again() {
+fn a_watcher_that_missed_a_dropped_tombstone_must_relist() {
     let mut world = World::of_records_with(Limits {
         tombstones_max: 2,
         ..Limits::default()
@@ -141,7 +141,7 @@ fn who_missed_a_mark_that_was_dropped_has_to_list_again() {
     let second = world.done(vec![delete("c")]);
     world.check();
     assert_eq!(world.changes("", listed), Err(Compacted));
-    // The mark of a is gone, and it was told before that of b.
+    // The tombstone of a was dropped, but it was reported before that of b.
     assert_eq!(world.page("", removed, Some("a"), 9), Err(Compacted));
     assert_eq!(world.changes("", removed).map(|told| told.len()), Ok(1));
     assert_eq!(world.changes("", second), Ok(vec![]));

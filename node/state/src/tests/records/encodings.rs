@@ -1,5 +1,4 @@
-//! The bytes of what the log carries about records and what a snapshot keeps of them. As in `golden.rs`: append,
-//! raise the feature level, never edit a line.
+//! Pins the encodings of records in the log and in snapshots. As in `golden.rs`, never edit a line.
 
 use std::borrow::Cow;
 
@@ -13,18 +12,18 @@ fn record_row() -> RecordRow {
     RecordRow::new(NamespaceId(2), 300, "user:42", b"\0value")
 }
 
-fn write_row(answer: WriteOutcome) -> WriteRow {
+fn write_row(outcome: WriteOutcome) -> WriteRow {
     WriteRow {
         revision: 300,
         id: [1; 16],
         body_hash: [2; 16],
         lease_time_ms: LeaseTime(3),
-        answer,
+        outcome,
     }
 }
 
 #[test]
-fn encodings_are_the_bytes_that_were_agreed_on() {
+fn encodings_match_the_golden_file() {
     let mut golden = Golden::default();
     let of_task = || HeldLease::Task {
         id: id("t1"),
@@ -123,7 +122,9 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
         ),
         (
             "contradiction",
-            Rejection::Contradiction { why: "w".into() },
+            Rejection::Contradiction {
+                message: "w".into(),
+            },
         ),
         ("quota", Rejection::Quota { bound: "b".into() }),
     ];
@@ -132,8 +133,8 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
         Some(WritePart::Condition(1)),
         Some(WritePart::Effect(2)),
     ];
-    for ((what, why), at) in refusals.into_iter().zip(places.into_iter().cycle()) {
-        let refused = Outcome::Written(Err(WriteRejection { at, why }));
+    for ((what, rejection), at) in refusals.into_iter().zip(places.into_iter().cycle()) {
+        let refused = Outcome::Written(Err(WriteRejection { at, rejection }));
         golden.line(&format!("outcome/{what}"), refused);
     }
     let changes = RecordChanges {
@@ -169,11 +170,11 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
     golden.line("row/write-not-done", write_row(WriteOutcome::NotDone));
     let refused = WriteRejection {
         at: None,
-        why: Rejection::NotANumber { key: key() },
+        rejection: Rejection::NotANumber { key: key() },
     };
     golden.line(
         "row/write-refused",
-        write_row(WriteOutcome::Refused(Box::new(refused))),
+        write_row(WriteOutcome::Rejected(Box::new(refused))),
     );
     golden.check(include_str!("golden.txt"));
 }
@@ -182,16 +183,16 @@ fn encodings_are_the_bytes_that_were_agreed_on() {
 fn each_table_has_its_number() {
     let rows = [
         Row::Record(Cow::Owned(record_row())),
-        Row::Forgotten(NamespaceId(2), 300),
+        Row::Compacted(NamespaceId(2), 300),
         Row::Write(Cow::Owned(write_row(WriteOutcome::NotDone))),
     ];
     let numbers = rows.map(|row| postcard::to_stdvec(&row).expect("plain values")[0]);
     assert_eq!(numbers, [4, 5, 6]);
 }
 
-/// A 64-bit mimalloc gives 64 bytes to who asks for 49 to 64; the counts of an `Arc` take 16.
+/// 64-bit mimalloc rounds 49 to 64 bytes up to 64, and an `Arc`'s counters take 16.
 #[test]
-fn a_row_fits_into_its_piece_of_the_heap() {
+fn a_row_fits_its_allocator_size_class() {
     assert_eq!(size_of::<RecordRow>(), 48);
     assert_eq!(size_of::<WriteRow>(), 72);
 }

@@ -1,4 +1,4 @@
-//! Leases on records: one holder at a time, and only it changes the record.
+//! Record leases: one holder at a time, and only the holder may change the record.
 
 use super::*;
 
@@ -24,7 +24,7 @@ fn a_leased_record_changes_only_under_its_lease() {
     let record = world.record("a").expect("there");
     assert_eq!((&*record.value, record.lease_token), (&b"2"[..], first));
 
-    // The lease runs out, and another holder comes.
+    // The lease expires, and another holder acquires it.
     world.pass(10_000);
     let second = world.done(vec![acquire("a", "two", false)]);
     assert!(second > first);
@@ -58,7 +58,7 @@ fn a_lease_ends_with_or_without_its_record() {
             let token = Token(token);
             let again = world.write(vec![], vec![Effect::Release(Release { key, token })]);
             assert!(matches!(
-                again.unwrap_err().why,
+                again.unwrap_err().rejection,
                 Rejection::RecordLeaseLost { .. }
             ));
             world.check();
@@ -107,7 +107,7 @@ fn one_entry_gives_a_lock_to_one_of_its_writes() {
     assert_eq!(done.collect::<Vec<_>>(), [true, false, false]);
 }
 
-/// A lock on a key without a record leaves none behind, and no value is not an empty value.
+/// A lock on a missing key leaves no record behind, and a missing value differs from an empty one.
 #[test]
 fn a_lock_alone_makes_no_record() {
     let mut world = World::at_level(5, Limits::default());
@@ -131,7 +131,7 @@ fn a_lock_alone_makes_no_record() {
     world.done(vec![put("empty", "")]);
     let refused = world.write(vec![], vec![add("empty", 1)]);
     assert!(matches!(
-        refused.unwrap_err().why,
+        refused.unwrap_err().rejection,
         Rejection::NotANumber { .. }
     ));
     world.done(vec![acquire("empty", "me", false)]);

@@ -1,4 +1,4 @@
-//! Tests of records: writes, leases, time, changes.
+//! Tests of records and transactions.
 
 use std::collections::BTreeSet;
 
@@ -11,13 +11,13 @@ use crate::model::{CreateEffect, Key, Rejection, TaskOptions, Token, WritePart, 
 use crate::query::{Record, RecordChange};
 use crate::testing::records::*;
 
-mod bounds;
+mod capacity;
 mod changes;
 mod encodings;
+mod incarnations;
 mod leases;
 mod model;
 mod properties;
-mod renewed;
 mod time;
 mod writes;
 
@@ -31,6 +31,9 @@ impl World {
     }
 }
 
-fn refusal(at: WritePart, why: Rejection) -> Answer {
-    Err(WriteRejection { at: Some(at), why })
+fn refusal(at: WritePart, rejection: Rejection) -> Answer {
+    Err(WriteRejection {
+        at: Some(at),
+        rejection,
+    })
 }

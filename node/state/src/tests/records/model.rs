@@ -1,4 +1,4 @@
-//! What the rules of records say, written as plainly as possible: maps that are copied for each write.
+//! A reference model of records: plain maps that are copied for each transaction.
 
 use std::collections::BTreeMap;
 
@@ -26,11 +26,11 @@ pub struct Lease {
 pub struct Tables {
     pub records: BTreeMap<String, Kept>,
     pub removed: BTreeMap<String, u64>,
-    /// By id: the order of creation, the token of who runs it, and whether it is done.
+    /// By id: the creation order, the lease token, and whether the task is done.
     pub tasks: BTreeMap<String, (usize, Option<u64>, bool)>,
 }
 
-/// Why a write is not done: what state_now in the direction, or an error.
+/// Why a transaction is not applied: the blocking records, or an error.
 enum Not {
     Free(Vec<String>),
     Right(String),
@@ -43,7 +43,7 @@ pub struct Model {
     pub lease: u64,
     pub records_max: usize,
     pub wall: u64,
-    /// Request id, body, time and answer; no answer, if something stood in the direction.
+    /// Request id, body, time and outcome. A blocked transaction has no outcome.
     pub sent: Vec<(String, [u8; 16], u64, Option<String>)>,
 }
 
@@ -100,7 +100,7 @@ impl Model {
             }
             (None, Err(Not::Free(keys))) if write.waits => return self.not_done(keys),
             (None, Err(Not::Free(keys))) => (self.not_done(keys), None),
-            (None, Err(Not::Right(why))) => (why.clone(), Some(why)),
+            (None, Err(Not::Right(rejection))) => (rejection.clone(), Some(rejection)),
         };
         let id = write.request_id.clone();
         self.sent.push((id, write.body_hash, self.lease, answer));
@@ -115,7 +115,7 @@ impl Model {
     }
 
     fn decide(&self, at: LogPosition, write: &Write) -> Result<(Tables, Vec<i64>), Not> {
-        let subjects: Vec<_> = write.effects.iter().map(subject).collect();
+        let subjects: Vec<_> = write.effects.iter().map(target).collect();
         let twice = (0..subjects.len()).find(|at| subjects[..*at].contains(&subjects[*at]));
         if let Some(place) = twice {
             return Err(Not::Right(format!("CONTRADICTION Some(Effect({place}))")));
@@ -130,15 +130,16 @@ impl Model {
                     }
                 }
                 Condition::Lease(held) => {
-                    let why = |why| Not::Right(format!("{why} Some(Condition({place}))"));
-                    self.check_held(at, held).map_err(why)?;
+                    let rejection =
+                        |rejection| Not::Right(format!("{rejection} Some(Condition({place}))"));
+                    self.check_held(at, held).map_err(rejection)?;
                     mine.push(held.clone());
                 }
             }
         }
         let (mut after, mut added, mut wrong) = (self.now.clone(), Vec::new(), None);
         for (place, effect) in write.effects.iter().enumerate() {
-            let result = match subject(effect) {
+            let result = match target(effect) {
                 ExclusiveTarget::Task(id) => self.task(at, effect, id.to_string(), &mut after),
                 ExclusiveTarget::Record(key) => {
                     let is_mine = |held: &HeldLease| matches!(held, HeldLease::Record { key: of, .. } if of == key);
@@ -150,8 +151,8 @@ impl Model {
             match result {
                 Ok(()) => {}
                 Err(Not::Free(keys)) => in_the_way.extend(keys),
-                Err(Not::Right(why)) => {
-                    wrong.get_or_insert(format!("{why} Some(Effect({place}))"));
+                Err(Not::Right(rejection)) => {
+                    wrong.get_or_insert(format!("{rejection} Some(Effect({place}))"));
                 }
             }
         }
@@ -212,7 +213,7 @@ impl Model {
         match needs {
             Some(held) => self
                 .check_held(at, &held)
-                .map_err(|why| Not::Right(why.into()))?,
+                .map_err(|rejection| Not::Right(rejection.into()))?,
             None if kept.lease.is_some() && !is_mine => return Err(Not::Free(vec![key])),
             None => {}
         }
@@ -282,7 +283,7 @@ impl Model {
             }
         };
         self.check_held(at, &held)
-            .map_err(|why| Not::Right(why.into()))?;
+            .map_err(|rejection| Not::Right(rejection.into()))?;
         let task = after.tasks.get_mut(&id).expect("held");
         if let Some(action) = action {
             let is_done = matches!(action, SettleAction::Complete { .. });
@@ -292,9 +293,11 @@ impl Model {
     }
 }
 
-fn subject(effect: &Effect) -> ExclusiveTarget<'_> {
-    let mut singles = effect.rule().subject().singles();
-    singles.next().expect("each effect changes something")
+fn target(effect: &Effect) -> ExclusiveTarget<'_> {
+    let mut exclusive_targets = effect.rule().target().exclusive_targets();
+    exclusive_targets
+        .next()
+        .expect("each effect changes something")
 }
 
 impl Tables {

@@ -1,4 +1,4 @@
-//! Random writes, several to an entry, against the model. A failure prints the smallest history it found.
+//! Checks random transactions, several per entry, against the model. A failure prints the smallest failing history.
 
 use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestRng, TestRunner};
@@ -10,16 +10,16 @@ use crate::model::LogPosition;
 const RECORDS_MAX: u64 = 4;
 const KEYS: [&str; 6] = ["a", "a/1", "b", "lock", "n", "z"];
 const TASKS: [&str; 4] = ["t0", "t1", "t2", "t3"];
-/// Longer than all that passes in a history.
+/// Longer than any history.
 const TASK_LEASE_MS: u64 = 1_000_000_000;
 
 #[derive(Debug, Clone)]
 enum Play {
     Write {
-        /// What is asked, and of which key or task.
+        /// An operation, and its key or task.
         conditions: Vec<(u8, usize)>,
         effects: Vec<(u8, usize)>,
-        /// A write that is sent again, and one with another body.
+        /// A retry, and a reused request id with a different body.
         again: Option<bool>,
         waits: bool,
     },
@@ -46,7 +46,7 @@ fn play() -> impl Strategy<Value = Play> {
     ]
 }
 
-/// Names revisions and tokens as they are before the entry, or one less.
+/// Uses revisions and tokens as they are before the entry, or one less.
 fn command(world: &World, play: &Play, place: usize, last: &mut Write) -> Command {
     let record = |at: usize| world.record(KEYS[at]);
     let revision = |at| record(at).map_or(0, |record| record.revision);
@@ -158,7 +158,7 @@ fn said(outcome: &Outcome) -> String {
             let found: Vec<&str> = not_done.found.iter().map(|one| one.key.as_str()).collect();
             format!("not done {found:?}")
         }
-        Outcome::Written(Err(WriteRejection { at, why })) => match why {
+        Outcome::Written(Err(WriteRejection { at, rejection })) => match rejection {
             Rejection::Full { .. } => "FULL".into(),
             Rejection::Duplicate { .. } => format!("DUPLICATE {at:?}"),
             Rejection::TaskNotFound { .. } => format!("NO TASK {at:?}"),

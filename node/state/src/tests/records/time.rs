@@ -1,9 +1,9 @@
-//! TTLs on wall time, leases on lease time, and a limit for each entry.
+//! TTLs use wall time and leases use lease time, with a limit on work per entry.
 
 use super::*;
 
 #[test]
-fn a_ttl_runs_on_wall_time_and_each_put_begins_it_anew() {
+fn ttls_use_wall_time_and_restart_with_each_put() {
     let mut world = World::of_records();
     let revision = world.done(vec![put_for("a", "1", 1_000)]);
     let window = Effect::Add(Add {
@@ -40,7 +40,7 @@ fn a_ttl_runs_on_wall_time_and_each_put_begins_it_anew() {
 }
 
 #[test]
-fn a_leased_record_does_not_end_before_its_lease() {
+fn a_leased_record_does_not_expire() {
     let mut world = World::of_records();
     world.done(vec![put_for("a", "1", 1_000)]);
     let token = world.done(vec![acquire("a", "me", false)]);
@@ -58,7 +58,7 @@ fn a_leased_record_does_not_end_before_its_lease() {
 }
 
 #[test]
-fn what_is_past_its_end_is_gone_before_it_is_moved_away() {
+fn an_expired_record_is_absent_before_it_is_removed() {
     const DUE: u64 = 10_001;
     let mut world = World::of_records();
     for from in (0..DUE).step_by(500) {
@@ -96,7 +96,7 @@ fn what_is_past_its_end_is_gone_before_it_is_moved_away() {
 }
 
 #[test]
-fn a_store_at_rest_needs_one_entry_to_forget_its_writes() {
+fn an_idle_store_drops_its_recent_writes_in_one_entry() {
     let mut world = World::of_records();
     world.done(vec![put("a", "1")]);
     world.pass(1_000);

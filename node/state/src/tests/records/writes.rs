@@ -1,4 +1,4 @@
-//! Checks before effects, all or nothing, and each write once.
+//! Transactions are atomic and idempotent.
 
 use super::*;
 use crate::model::{Links, TaskState, UniqueKey};
@@ -23,7 +23,7 @@ fn a_write_puts_adds_and_deletes_together() {
     world.check();
 }
 
-/// The second of them asks for the record as it was before the first.
+/// The second one expects the record as it was before the first.
 #[test]
 fn two_writes_of_one_key_in_one_entry_have_two_revisions() {
     let mut world = World::of_records();
@@ -44,7 +44,7 @@ fn two_writes_of_one_key_in_one_entry_have_two_revisions() {
 }
 
 #[test]
-fn what_stands_in_the_way_is_told_and_nothing_is_done() {
+fn a_blocked_write_reports_the_blocking_records_and_changes_nothing() {
     let mut world = World::of_records();
     world.done(vec![put("a", "1"), put("n", "5")]);
     let capped = Effect::Add(Add {
@@ -61,7 +61,7 @@ fn what_stands_in_the_way_is_told_and_nothing_is_done() {
     assert_eq!(world.record("b"), None);
     world.done(vec![add("n", -1)]);
     assert_eq!(world.write(vec![], vec![capped]).expect("done").added, [7]);
-    // The bound was lowered since: less is always possible.
+    // The maximum was lowered in the meantime, but decrementing still works.
     let less = Effect::Add(Add {
         key: key("n"),
         by: -1,
@@ -84,8 +84,8 @@ fn an_add_needs_a_number_that_fits() {
     );
     for text in ["text", "most"] {
         let refused = world.write(vec![], vec![delete("lines"), add(text, 1)]);
-        let why = Rejection::NotANumber { key: key(text) };
-        assert_eq!(refused, refusal(WritePart::Effect(1), why));
+        let rejection = Rejection::NotANumber { key: key(text) };
+        assert_eq!(refused, refusal(WritePart::Effect(1), rejection));
     }
     assert!(world.record("lines").is_some(), "nothing was done");
 }
@@ -104,17 +104,17 @@ fn no_two_effects_name_the_same_record_or_task() {
         (vec![create("q"), create("p")], "task t"),
     ];
     for (effects, what) in twice {
-        let why = format!("an effect before it names {what}, too");
-        let why = Rejection::Contradiction { why };
+        let rejection = format!("an effect before it names {what}, too");
+        let rejection = Rejection::Contradiction { message: rejection };
         let refused = world.write(vec![], effects);
-        assert_eq!(refused, refusal(WritePart::Effect(1), why));
+        assert_eq!(refused, refusal(WritePart::Effect(1), rejection));
     }
     // A record and a task may have the same name.
     world.done(vec![put("t", "1"), create("q")]);
 }
 
 #[test]
-fn a_write_sent_again_gets_the_same_answer_and_acts_once() {
+fn a_retried_write_is_idempotent() {
     let mut world = World::of_records();
     let adds = write("r1", vec![], vec![add("n", 1), put("a", "1")]);
     let sums = write("r2", vec![], vec![add("a", 1), delete("gone")]);
@@ -137,7 +137,7 @@ fn a_write_sent_again_gets_the_same_answer_and_acts_once() {
     assert_eq!(world.send(&adds), answers[0]);
     assert_eq!(world.send(&sums), answers[1]);
     assert_eq!(world.value("n").as_deref(), Some("11"));
-    // What stood in the direction is told as it is now. Even if nothing does, the write stays undone.
+    // The response shows what blocks the transaction now. Even if nothing does, it is not applied.
     assert!(
         world
             .send(&taken)
@@ -158,7 +158,7 @@ fn a_write_sent_again_gets_the_same_answer_and_acts_once() {
         world.send(&other),
         Err(WriteRejection {
             at: None,
-            why: reused
+            rejection: reused
         })
     );
     let elsewhere = Write {
@@ -176,7 +176,7 @@ fn a_write_sent_again_gets_the_same_answer_and_acts_once() {
 }
 
 #[test]
-fn a_refused_write_never_acts_later() {
+fn a_rejected_write_is_never_applied_later() {
     let mut world = World::of_records();
     world.done(vec![put("a", "text")]);
     let refused = write("r", vec![], vec![add("a", 1)]);
@@ -188,7 +188,7 @@ fn a_refused_write_never_acts_later() {
 }
 
 #[test]
-fn a_write_that_waits_is_remembered_only_when_it_is_given_up() {
+fn a_waiting_write_stores_only_its_final_outcome() {
     let mut world = World::of_records();
     world.done(vec![acquire("lock", "one", true)]);
     let last_try = write("r", vec![], vec![acquire("lock", "two", true)]);
@@ -215,7 +215,7 @@ fn a_write_that_waits_is_remembered_only_when_it_is_given_up() {
     assert_eq!(world.state.forecast_write(&again), WriteForecast::Done);
 }
 
-/// No record gets back to a revision that it had, so nobody waits for that.
+/// A record never returns to an earlier revision, so waiting is pointless.
 #[test]
 fn a_write_for_an_old_revision_does_not_wait() {
     let mut world = World::of_records();
@@ -263,7 +263,7 @@ fn records_and_tasks_change_together_or_not_at_all() {
     world.done(next(settle("a", token)));
     assert!(world.get("a").is_some_and(|task| task.finished_ms > 0));
     assert!(world.get("next").is_some());
-    // Under another id the same would happen a second time.
+    // Under another request id, the effects would be applied twice.
     let again = world.write(vec![], vec![add("n", 1), settle("a", token)]);
     assert_eq!(again, refusal(WritePart::Effect(1), lost("a")));
     let again = world.write(vec![], vec![create("next")]);
@@ -282,12 +282,18 @@ fn records_and_tasks_change_together_or_not_at_all() {
 }
 
 #[test]
-fn below_its_feature_level_a_write_is_refused() {
+fn a_write_is_rejected_below_its_feature_level() {
     let mut world = World::new();
     let hash = world.state.hash();
     let refused = world.write(vec![], vec![put("a", "1")]);
-    let why = Rejection::FeatureNotActive { level: 2 };
-    assert_eq!(refused, Err(WriteRejection { at: None, why }));
+    let rejection = Rejection::FeatureNotActive { level: 2 };
+    assert_eq!(
+        refused,
+        Err(WriteRejection {
+            at: None,
+            rejection
+        })
+    );
     assert_ne!(world.state.hash(), hash, "the entry counts");
     assert_eq!(world.state.tables().records.rows().count(), 0);
     assert_eq!(world.state.revision(), Token::new(1, world.index).0);
@@ -312,10 +318,13 @@ fn a_write_passes_a_unique_key_on_from_the_task_that_it_finishes() {
         })
     };
     let twice = world.write(vec![], vec![create("a"), create("b")]);
-    let why = "an effect before it names unique key nightly, too".into();
+    let rejection = "an effect before it names unique key nightly, too".into();
     assert_eq!(
         twice,
-        refusal(WritePart::Effect(1), Rejection::Contradiction { why })
+        refusal(
+            WritePart::Effect(1),
+            Rejection::Contradiction { message: rejection }
+        )
     );
     world.done(vec![create("a")]);
     let token = world.claim(claim_of(&["q"], "c", 1)).remove(0).token;
@@ -332,7 +341,7 @@ fn a_write_passes_a_unique_key_on_from_the_task_that_it_finishes() {
     world.check();
 }
 
-/// The lease of the worker has run out, and nobody else has the task yet.
+/// The worker's lease has expired, and nobody else has claimed the task yet.
 fn late_worker() -> (World, Token) {
     let mut world = World::of_records();
     world.done(vec![create_unique("late", false)]);
@@ -359,9 +368,9 @@ fn create_unique(text: &str, running: bool) -> Effect {
     })
 }
 
-/// Otherwise the task would go on without its payload.
+/// Otherwise the task would continue without its payload.
 #[test]
-fn a_write_does_not_replace_the_task_with_which_it_goes_on() {
+fn a_write_does_not_replace_a_task_that_it_holds() {
     let settle = |token, action| {
         Effect::Settle(SettleTask {
             id: id("late"),
@@ -425,7 +434,7 @@ fn a_write_of_a_late_worker_waits_like_any_other() {
 
 /// The task that has the key does the work, so the record must not wait for it.
 #[test]
-fn a_write_goes_on_if_another_task_has_the_unique_key() {
+fn a_write_succeeds_if_another_task_holds_the_unique_key() {
     let mut world = World::at_level(5, Limits::default());
     let index = |text: &str| {
         Effect::Create(CreateEffect {
@@ -446,16 +455,16 @@ fn a_write_goes_on_if_another_task_has_the_unique_key() {
     world.done(vec![put("page", "2"), index("t2")]);
     assert_eq!(world.value("page").as_deref(), Some("2"));
     assert_eq!(world.state.task_rows(), 1);
-    // A copy of the first write under another request id would write the old page again.
+    // A repeat of the first transaction under another request id would write the old page again.
     let again = world.write(vec![], vec![put("page", "1"), index("t1")]);
     let duplicate = Rejection::Duplicate { id: id("t1") };
     assert_eq!(again, refusal(WritePart::Effect(1), duplicate));
-    // A child of the task that was not created has nobody to wait for it.
+    // The child's parent was not created.
     let links = Links {
         group: "".into(),
         parent: Some(id("t3")),
     };
-    let child = Effect::CreateTied(CreateEffect {
+    let child = Effect::CreateLinked(CreateEffect {
         queue: name("q"),
         new: (task("child"), (None, links).into()).into(),
     });

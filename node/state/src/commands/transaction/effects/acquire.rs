@@ -1,4 +1,4 @@
-//! Takes the lease on a record, which need not exist.
+//! Acquires the lease on a record, creating the record if necessary.
 
 use serde::{Deserialize, Serialize};
 use taskstore_api::v1;
@@ -15,7 +15,7 @@ pub struct Acquire {
     pub key: Key,
     pub holder: String,
     pub lease_ms: u64,
-    /// The record goes when the lease ends. Otherwise its value stays for the next holder.
+    /// Deletes the record when the lease ends. Otherwise its value remains for the next holder.
     pub drop: bool,
 }
 
@@ -26,7 +26,7 @@ impl Acquire {
             holder: acquire.holder,
             lease_ms: match acquire.lease_ms {
                 0 => LEASE_MS_DEFAULT,
-                asked => asked,
+                requested => requested,
             },
             drop: acquire.drop,
         })
@@ -34,7 +34,7 @@ impl Acquire {
 }
 
 impl EffectRule for Acquire {
-    fn subject(&self) -> EffectTarget<'_> {
+    fn target(&self) -> EffectTarget<'_> {
         EffectTarget::Record(&self.key)
     }
 
@@ -42,24 +42,24 @@ impl EffectRule for Acquire {
         state.record(namespace, &self.key).is_none()
     }
 
-    fn check(&self, before: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
-        let found = before.changeable(&self.key)?;
-        let has_value = found.is_some_and(|row| !row.has_no_value());
+    fn check(&self, context: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
+        let found = context.writable(&self.key)?;
+        let has_value = found.is_some_and(|row| !row.is_lease_only());
         let row = found.cloned();
-        let row = row.unwrap_or_else(|| before.new_row(&self.key, b""));
+        let row = row.unwrap_or_else(|| context.new_row(&self.key, b""));
         let lease = LeaseRow {
-            token: before.state.revision(),
-            deadline_ms: before.deadline_after(self.lease_ms),
+            token: context.state.revision(),
+            deadline_ms: context.deadline_after(self.lease_ms),
             lease_ms: self.lease_ms,
             holder: self.holder.as_str().into(),
             end: match self.drop {
                 true => LeaseEnd::Drop,
-                false if has_value || before.state.feature_level() < 5 => LeaseEnd::Keep,
+                false if has_value || context.state.feature_level() < 5 => LeaseEnd::Keep,
                 false => LeaseEnd::DropUnlessPut,
             },
         };
         let row = RecordRow {
-            revision: before.state.revision(),
+            revision: context.state.revision(),
             lease: Some(Box::new(lease)),
             ..row
         };

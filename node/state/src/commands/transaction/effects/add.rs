@@ -1,4 +1,4 @@
-//! Adds to the decimal number that is the value of a record.
+//! Adds to a record whose value is a decimal integer.
 
 use serde::{Deserialize, Serialize};
 use taskstore_api::v1;
@@ -10,11 +10,11 @@ use crate::validate::{Fields, Invalid};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Add {
-    /// Where there is no record, the number is 0.
+    /// A missing record counts as 0.
     pub key: Key,
     pub by: i64,
     pub max: Option<i64>,
-    /// Counts from the first add; 0: the record never ends.
+    /// Counted from the first add. 0 means no TTL.
     pub ttl_ms: u64,
 }
 
@@ -30,7 +30,7 @@ impl Add {
 }
 
 impl EffectRule for Add {
-    fn subject(&self) -> EffectTarget<'_> {
+    fn target(&self) -> EffectTarget<'_> {
         EffectTarget::Record(&self.key)
     }
 
@@ -38,36 +38,36 @@ impl EffectRule for Add {
         true
     }
 
-    fn check(&self, before: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
+    fn check(&self, context: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
         let Add {
             key,
             by,
             max,
             ttl_ms,
         } = self;
-        let found = before.changeable(key)?;
-        let no_number = || Rejection::NotANumber { key: key.clone() };
+        let found = context.writable(key)?;
+        let not_a_number = || Rejection::NotANumber { key: key.clone() };
         let value = match found {
-            Some(row) if !row.has_no_value() => number(row.value()).ok_or_else(no_number)?,
+            Some(row) if !row.is_lease_only() => number(row.value()).ok_or_else(not_a_number)?,
             _ => 0,
         };
         let sum = i128::from(value) + i128::from(*by);
-        // A number above a bound that was lowered can still become less.
+        // A value above a lowered `max` can still be decremented.
         if *by > 0 && max.is_some_and(|max| sum > i128::from(max)) {
             return Err(EffectError::Blocked(key.clone()));
         }
-        let sum = i64::try_from(sum).map_err(|_| no_number())?;
+        let sum = i64::try_from(sum).map_err(|_| not_a_number())?;
         let row = RecordRow {
-            end_ms: found.map_or_else(|| before.end_after(*ttl_ms), |row| row.end_ms),
-            lease: found.and_then(|row| before.lease_of_value(row)),
-            ..before.new_row(key, sum.to_string().as_bytes())
+            end_ms: found.map_or_else(|| context.end_after(*ttl_ms), |row| row.end_ms),
+            lease: found.and_then(|row| context.lease_after_put(row)),
+            ..context.new_row(key, sum.to_string().as_bytes())
         };
         let sum = Some(sum);
         Ok(PlannedEffect::Record { row, sum })
     }
 }
 
-/// Spaces and line ends around a number are left by tools that write text.
+/// Ignores surrounding whitespace, which text tools often add.
 fn number(value: &[u8]) -> Option<i64> {
     std::str::from_utf8(value).ok()?.trim().parse().ok()
 }

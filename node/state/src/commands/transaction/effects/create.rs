@@ -1,5 +1,5 @@
-//! Creates a task, by the rules of the call that does only that. But a repeat is refused here, since the other effects
-//! of the earlier write may have happened, too.
+//! Creates a task like a standalone create, except that a repeat is rejected: the other effects of the earlier
+//! transaction may have been applied too.
 
 use crate::commands::create::{CreatePlan, CreateRequest};
 use crate::commands::outcome::Created;
@@ -8,12 +8,12 @@ use crate::commands::transaction::effect_rule::{EffectRule, EffectTarget, Planne
 use crate::model::{CreateEffect, Rejection};
 
 impl EffectRule for CreateEffect {
-    fn subject(&self) -> EffectTarget<'_> {
+    fn target(&self) -> EffectTarget<'_> {
         EffectTarget::NewTask {
             queue: &self.queue,
             task: &self.new.task,
-            unique: self.new.extras.unique.as_ref(),
-            parent: self.new.extras.links.parent.as_ref(),
+            unique: self.new.options.unique.as_ref(),
+            parent: self.new.options.links.parent.as_ref(),
         }
     }
 
@@ -25,24 +25,26 @@ impl EffectRule for CreateEffect {
         true
     }
 
-    fn check(&self, before: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
+    fn check(&self, context: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
         let create = CreateRequest {
-            namespace: before.namespace,
+            namespace: context.namespace,
             queue: &self.queue,
             task: self.new.task.clone(),
-            extras: self.new.extras.clone(),
+            options: self.new.options.clone(),
             ignores_options: false,
-            together: &before.together,
+            other_effects: &context.other_effects,
         };
-        let knows_other = before.state.feature_level() >= 5;
-        match create.check(before.state) {
-            Ok(CreatePlan::Unchanged(other)) if other.id != self.new.task.id && knows_other => {
+        let skips_duplicates = context.state.feature_level() >= 5;
+        match create.check(context.state) {
+            Ok(CreatePlan::Unchanged(other))
+                if other.id != self.new.task.id && skips_duplicates =>
+            {
                 Ok(PlannedEffect::Nothing)
             }
             Ok(CreatePlan::Unchanged(Created { id, .. }))
             | Err(Rejection::AlreadyEnded { id, .. }) => Err(Rejection::Duplicate { id }.into()),
             Ok(plan) => Ok(PlannedEffect::Create(Box::new(plan))),
-            Err(why) => Err(why.into()),
+            Err(rejection) => Err(rejection.into()),
         }
     }
 }

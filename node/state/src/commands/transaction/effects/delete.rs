@@ -21,14 +21,14 @@ impl Delete {
 }
 
 impl EffectRule for Delete {
-    fn subject(&self) -> EffectTarget<'_> {
+    fn target(&self) -> EffectTarget<'_> {
         EffectTarget::Record(&self.key)
     }
 
-    fn check(&self, before: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
-        let found = before.changeable(&self.key)?;
+    fn check(&self, context: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
+        let found = context.writable(&self.key)?;
         Ok(found.map_or(PlannedEffect::Nothing, |row| {
-            row.tombstone(before.state.revision()).into()
+            row.tombstone(context.state.revision()).into()
         }))
     }
 }

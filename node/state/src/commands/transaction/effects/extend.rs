@@ -1,4 +1,4 @@
-//! Extends the lease on a record or a task. Callers ask for it as a settle.
+//! Extends the lease on a record or task. The API exposes it as a settle.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,12 +10,12 @@ use crate::model::{LeaseRow, RecordRow};
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ExtendLease {
     pub held: HeldLease,
-    /// 0: as long as the lease was given for.
+    /// 0 renews the lease for its original duration.
     pub lease_ms: u64,
 }
 
 impl EffectRule for ExtendLease {
-    fn subject(&self) -> EffectTarget<'_> {
+    fn target(&self) -> EffectTarget<'_> {
         match &self.held {
             HeldLease::Record { key, .. } => EffectTarget::Record(key),
             HeldLease::Task { id, .. } => EffectTarget::HeldTask {
@@ -25,20 +25,20 @@ impl EffectRule for ExtendLease {
         }
     }
 
-    fn check(&self, before: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
+    fn check(&self, context: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
         let lease_ms = self.lease_ms;
         match &self.held {
             HeldLease::Record { key, token } => {
-                let (row, lease) = before.leased(key, *token)?;
+                let (row, lease) = context.leased(key, *token)?;
                 let lease_ms = match lease_ms {
                     0 => lease.lease_ms,
-                    asked => asked,
+                    requested => requested,
                 };
                 let lease = LeaseRow {
-                    deadline_ms: before.deadline_after(lease_ms),
+                    deadline_ms: context.deadline_after(lease_ms),
                     ..lease.clone()
                 };
-                // The revision stays, so that nobody is woken.
+                // Keep the revision, so that no watcher is woken.
                 let row = RecordRow {
                     lease: Some(Box::new(lease)),
                     ..row.clone()
@@ -46,9 +46,9 @@ impl EffectRule for ExtendLease {
                 Ok(row.into())
             }
             HeldLease::Task { id, token } => {
-                let lease = before.lease_on_task(id, *token);
+                let lease = context.lease_on_task(id, *token);
                 let extend = Extend { lease, lease_ms };
-                Ok(PlannedEffect::Extend(extend.check(before.state)?))
+                Ok(PlannedEffect::Extend(extend.check(context.state)?))
             }
         }
     }

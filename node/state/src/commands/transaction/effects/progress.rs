@@ -17,7 +17,7 @@ pub struct ReportProgress {
 }
 
 impl EffectRule for ReportProgress {
-    fn subject(&self) -> EffectTarget<'_> {
+    fn target(&self) -> EffectTarget<'_> {
         EffectTarget::HeldTask {
             id: &self.id,
             finishes: false,
@@ -28,12 +28,12 @@ impl EffectRule for ReportProgress {
         self.progress.len()
     }
 
-    fn check(&self, before: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
+    fn check(&self, context: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
         let extend = Extend {
-            lease: before.lease_on_task(&self.id, self.token),
+            lease: context.lease_on_task(&self.id, self.token),
             lease_ms: self.lease_ms,
         };
-        let mut plan = extend.check(before.state)?;
+        let mut plan = extend.check(context.state)?;
         plan.progress.clone_from(&self.progress);
         Ok(PlannedEffect::Extend(plan))
     }

@@ -13,7 +13,7 @@ use crate::validate::{Fields, Invalid};
 pub struct Put {
     pub key: Key,
     pub value: Bytes,
-    /// 0: the record never ends.
+    /// 0 means no TTL.
     pub ttl_ms: u64,
 }
 
@@ -28,7 +28,7 @@ impl Put {
 }
 
 impl EffectRule for Put {
-    fn subject(&self) -> EffectTarget<'_> {
+    fn target(&self) -> EffectTarget<'_> {
         EffectTarget::Record(&self.key)
     }
 
@@ -40,12 +40,12 @@ impl EffectRule for Put {
         true
     }
 
-    fn check(&self, before: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
-        let found = before.changeable(&self.key)?;
+    fn check(&self, context: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
+        let found = context.writable(&self.key)?;
         let row = RecordRow {
-            end_ms: before.end_after(self.ttl_ms),
-            lease: found.and_then(|row| before.lease_of_value(row)),
-            ..before.new_row(&self.key, &self.value)
+            end_ms: context.end_after(self.ttl_ms),
+            lease: found.and_then(|row| context.lease_after_put(row)),
+            ..context.new_row(&self.key, &self.value)
         };
         Ok(row.into())
     }

@@ -1,4 +1,4 @@
-//! Ends the lease on a record. Callers ask for it as a settle.
+//! Releases the lease on a record. The API exposes it as a settle.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,12 +13,12 @@ pub struct Release {
 }
 
 impl EffectRule for Release {
-    fn subject(&self) -> EffectTarget<'_> {
+    fn target(&self) -> EffectTarget<'_> {
         EffectTarget::Record(&self.key)
     }
 
-    fn check(&self, before: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
-        let (row, _) = before.leased(&self.key, self.token)?;
-        Ok(row.without_lease(before.state.revision()).into())
+    fn check(&self, context: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
+        let (row, _) = context.leased(&self.key, self.token)?;
+        Ok(row.without_lease(context.state.revision()).into())
     }
 }

@@ -1,5 +1,5 @@
-//! Settles a task, by the rules of the call that does only that. But a repeat is refused here, since the other effects
-//! of the earlier write may have happened, too.
+//! Settles a task like a standalone settle, except that a repeat is rejected: the other effects of the earlier
+//! transaction may have been applied too.
 
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +16,7 @@ pub struct SettleTask {
 }
 
 impl EffectRule for SettleTask {
-    fn subject(&self) -> EffectTarget<'_> {
+    fn target(&self) -> EffectTarget<'_> {
         let finishes = matches!(
             self.action,
             SettleAction::Complete { .. } | SettleAction::Fail { discard: true, .. }
@@ -29,13 +29,13 @@ impl EffectRule for SettleTask {
         self.action.bytes()
     }
 
-    fn check(&self, before: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
+    fn check(&self, context: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
         let settle = Settle {
-            lease: before.lease_on_task(&self.id, self.token),
+            lease: context.lease_on_task(&self.id, self.token),
             action: self.action.clone(),
         };
-        match settle.check(before.state)? {
-            SettlePlan::Before(_) => Err(Rejection::LeaseLost {
+        match settle.check(context.state)? {
+            SettlePlan::Repeat(_) => Err(Rejection::LeaseLost {
                 id: self.id.clone(),
             }
             .into()),

@@ -1,0 +1,173 @@
+//! Hands claimed tasks to the caller, and releases them if they cannot be delivered.
+//!
+//! A claim may be retried while an earlier call with the same id is still open. Calls can be reordered, so the store
+//! cannot know which one still has a caller, and gives all of them the same tasks. The last call to end releases the
+//! tasks, unless one of the calls delivered them.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::proposer::Proposer;
+use state::commands::{Claim, Claimed, Command, Lease, Settle, SettleAction};
+use state::model::Name;
+
+/// A namespace and a claim id.
+pub type ClaimKey = (Name, String);
+
+/// The open calls of all claims.
+pub struct Calls {
+    open: Mutex<HashMap<ClaimKey, Open>>,
+    proposer: Proposer,
+}
+
+/// The open calls of one claim.
+#[derive(Default)]
+struct Open {
+    calls: usize,
+    delivered: Delivered,
+    /// Tasks that a call failed to deliver.
+    undelivered: Vec<Claimed>,
+}
+
+/// What the caller has received from any of the calls.
+#[derive(Default, PartialEq)]
+enum Delivered {
+    #[default]
+    Nothing,
+    NoTasks,
+    Tasks,
+}
+
+/// One call of a claim, from its arrival until its grant is taken or dropped.
+pub struct Call {
+    claim: ClaimKey,
+    calls: Arc<Calls>,
+}
+
+/// The result of a claim. Dropping it without calling `take` releases the tasks.
+pub struct Grant {
+    tasks: Vec<Claimed>,
+    /// Whether the claim was committed, which proves that this member was the leader.
+    pub committed: bool,
+    call: Call,
+}
+
+impl Calls {
+    pub fn new(proposer: Proposer) -> Calls {
+        Calls {
+            open: Mutex::default(),
+            proposer,
+        }
+    }
+
+    pub fn begin(self: &Arc<Self>, claim: &Claim) -> Call {
+        let claim = (claim.namespace.clone(), claim.claim_id.clone());
+        self.lock().entry(claim.clone()).or_default().calls += 1;
+        Call {
+            claim,
+            calls: self.clone(),
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<ClaimKey, Open>> {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Call {
+    pub fn claim(&self) -> &ClaimKey {
+        &self.claim
+    }
+
+    /// Returns whether no other call with the same claim id is open.
+    pub fn is_only(&self) -> bool {
+        let all = self.calls.lock();
+        all.get(&self.claim).is_none_or(|open| open.calls == 1)
+    }
+
+    /// Whether another call with the same claim id has responded, so that the caller is no longer waiting.
+    pub fn is_obsolete(&self) -> bool {
+        let all = self.calls.lock();
+        let open = all.get(&self.claim);
+        open.is_some_and(|open| open.delivered != Delivered::Nothing)
+    }
+
+    fn update(&self, change: impl FnOnce(&mut Open)) {
+        if let Some(open) = self.calls.lock().get_mut(&self.claim) {
+            change(open);
+        }
+    }
+}
+
+impl Drop for Call {
+    fn drop(&mut self) {
+        let mut all = self.calls.lock();
+        let Some(open) = all.get_mut(&self.claim) else {
+            return;
+        };
+        open.calls -= 1;
+        if open.calls > 0 {
+            return;
+        }
+        if open.delivered != Delivered::Tasks && !open.undelivered.is_empty() {
+            // The lock is still held, so the release reaches the log before any retry of the claim.
+            release(&self.calls.proposer, &open.undelivered);
+        }
+        all.remove(&self.claim);
+    }
+}
+
+impl Grant {
+    pub fn new(tasks: Vec<Claimed>, committed: bool, call: Call) -> Grant {
+        Grant {
+            tasks,
+            committed,
+            call,
+        }
+    }
+
+    pub fn tasks(&self) -> impl ExactSizeIterator<Item = &Claimed> {
+        self.tasks.iter()
+    }
+
+    /// Takes the tasks and marks them as delivered.
+    pub fn take(mut self) -> Vec<Claimed> {
+        let tasks = std::mem::take(&mut self.tasks);
+        self.call.update(|open| match tasks.is_empty() {
+            false => open.delivered = Delivered::Tasks,
+            true if open.delivered == Delivered::Nothing => open.delivered = Delivered::NoTasks,
+            true => {}
+        });
+        tasks
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.tasks.is_empty()
+    }
+}
+
+impl Drop for Grant {
+    fn drop(&mut self) {
+        let tasks = std::mem::take(&mut self.tasks);
+        if !tasks.is_empty() {
+            self.call.update(|open| open.undelivered = tasks);
+        }
+    }
+}
+
+/// Releases undelivered tasks, which counts as neither an attempt nor a lease expiration. If this proposal is lost too,
+/// the leases expire.
+fn release(proposer: &Proposer, claimed: &[Claimed]) {
+    let settles = claimed
+        .iter()
+        .map(|claimed| Settle {
+            lease: Lease {
+                namespace: claimed.task.namespace.clone(),
+                id: claimed.task.id.clone(),
+                token: claimed.token,
+            },
+            action: SettleAction::Release,
+        })
+        .collect();
+    let _ = proposer.propose(Command::Settle(settles));
+}

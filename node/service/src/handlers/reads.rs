@@ -1,0 +1,133 @@
+//! Serves reads from this member's state and payload store.
+
+use std::slice;
+use std::time::Instant;
+
+use bytes::Bytes;
+
+use super::records::get_records;
+use crate::clock::now_ms;
+use crate::request::{Error, List, ListQueues, Request, Response, UnavailableCause};
+use crate::{AttemptError, Service, unavailable};
+use state::State;
+use state::model::{Encoded, Permission, Rejection, TaskView};
+use state::query::QueuePage;
+
+impl Service {
+    /// Reads local state. For a linearizable read, call `confirm` first.
+    pub(crate) async fn read(&self, request: &Request) -> Result<Response, AttemptError> {
+        let (request, by) = request.content();
+        match request {
+            Request::Get {
+                namespace,
+                id,
+                with_payload,
+            } => {
+                let view = self.state.read(|state| {
+                    state.check_task(by, Permission::Read, namespace, id).ok()?;
+                    state.get(namespace, id)
+                });
+                let missing = AttemptError::Final(Error::Rejected(Rejection::TaskNotFound {
+                    id: id.clone(),
+                }));
+                let mut view = Box::new(view.ok_or(missing)?);
+                match with_payload {
+                    true => self.attach_payloads(slice::from_mut(&mut view)).await?,
+                    false => view.task.result.clear(),
+                }
+                Ok(Response::Task(view))
+            }
+            Request::List(list) => self.page(list).await,
+            Request::ListQueues(ListQueues {
+                filter,
+                from,
+                page_size,
+                with_recent,
+            }) => {
+                let QueuePage { mut queues, next } = self.state.read(|state| {
+                    state.list_queues(by, filter, from, *page_size as usize, now_ms())
+                });
+                if *with_recent {
+                    self.recent.fill(&mut queues);
+                }
+                Ok(Response::Queues(
+                    queues.into_iter().map(Encoded).collect(),
+                    next,
+                ))
+            }
+            Request::GetQueue { namespace, queue } | Request::QueueStats { namespace, queue } => {
+                let queue = self
+                    .state
+                    .read(|state| state.queue(namespace, queue, now_ms()));
+                Ok(Response::Queue(Encoded(queue)))
+            }
+            Request::GetRecords { namespace, keys } => {
+                let read = |state: &State| get_records(state, namespace, keys);
+                let records = self.state.read(read).map_err(AttemptError::Final)?;
+                Ok(Response::Records(records))
+            }
+            Request::ListRecords(list) => Ok(Response::Records(self.list_records(list, by).await)),
+            Request::ListSchedules(list) => Ok(Response::Schedules(self.list_schedules(list, by))),
+            // Every member serves these itself.
+            Request::ListMembers | Request::GetTime => Err(AttemptError::NotLeader),
+            Request::Write(_)
+            | Request::Claim { .. }
+            | Request::WriteRecords { .. }
+            | Request::DeleteQueue { .. }
+            | Request::RunSchedule { .. }
+            | Request::WriteEach(_)
+            | Request::WithCaller { .. }
+            | Request::Local(_) => Err(AttemptError::Final(unavailable(
+                UnavailableCause::NotReady,
+                "the request is not a read",
+            ))),
+        }
+    }
+
+    pub(crate) async fn confirm(&self, deadline: Instant) -> Result<(), AttemptError> {
+        // Boxed, because this large future would otherwise be moved with the future of every call.
+        let confirmed = Box::pin(self.consensus.confirm_leadership());
+        match tokio::time::timeout_at(deadline.into(), confirmed).await {
+            Ok(Ok(())) => Ok(()),
+            Ok(Err(_)) | Err(_) => Err(AttemptError::NotLeader),
+        }
+    }
+
+    async fn page(&self, list: &List) -> Result<Response, AttemptError> {
+        let (location, size) = ((&list.namespace, &list.queue), list.page_size as usize);
+        let (after, full) = (list.after_seq, list.with_payload);
+        let read = |state: &State| state.list(location, &list.selection, after, size, full);
+        let mut page = self.state.read(read);
+        if full {
+            self.attach_payloads(&mut page.tasks).await?;
+        }
+        Ok(Response::Page(page))
+    }
+
+    pub(crate) async fn payloads<'a>(
+        &self,
+        tasks: impl ExactSizeIterator<Item = &'a TaskView>,
+    ) -> Result<Vec<Option<Bytes>>, AttemptError> {
+        self.state.payloads(tasks).await.map_err(|error| {
+            tracing::warn!(%error, "cannot read payloads");
+            AttemptError::Final(unavailable(
+                UnavailableCause::NotReady,
+                "cannot read payloads: the member's disk is full",
+            ))
+        })
+    }
+
+    /// A task whose payload is gone has finished in the meantime and is read again, so that an unfinished task is never
+    /// returned without its payload.
+    async fn attach_payloads(&self, tasks: &mut [TaskView]) -> Result<(), AttemptError> {
+        let payloads = self.payloads(tasks.iter()).await?;
+        for (view, payload) in tasks.iter_mut().zip(payloads) {
+            if let Some(payload) = payload {
+                view.task.payload = payload;
+            } else if let Some(now) = self.state.read(|state| state.get_by_seq(view.seq)) {
+                *view = now;
+            }
+        }
+        Ok(())
+    }
+}

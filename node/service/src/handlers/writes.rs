@@ -1,0 +1,245 @@
+//! Serves writes on the leader: single commands, claims and bulk actions.
+
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use tokio::sync::oneshot::error::RecvError;
+
+use crate::clock::now_ms;
+use crate::proposer::{RETRY_AFTER, Receiver};
+use crate::request::{Error, Response};
+use crate::routing::with_caller;
+use crate::{AttemptError, Service};
+use raft::consensus::ProposeError;
+use state::State;
+use state::commands::{
+    Action, Claim, Command, ConfigureQueue, Outcome, SettingsChange, Target, TaskAction, TaskFilter,
+};
+use state::model::{Caller, Encoded, Name, Rejection, TaskState};
+use state::query::Selection;
+
+/// Time reserved for committing a throttled command before its deadline.
+const COMMIT_MARGIN: Duration = Duration::from_secs(1);
+/// Time that must remain to start another entry of a bulk action.
+pub(crate) const ACT_MARGIN: Duration = Duration::from_secs(2);
+/// How long a peer's report of a nearly full disk stays valid.
+const DISK_REPORT_TTL: Duration = Duration::from_secs(5);
+
+impl Service {
+    pub(crate) async fn write(
+        &self,
+        command: &Command,
+        deadline: Instant,
+    ) -> Result<Outcome, AttemptError> {
+        let outcome = self.begin(command, None, deadline).await?;
+        match tokio::time::timeout_at(deadline.into(), outcome).await {
+            Ok(outcome) => flatten(outcome),
+            Err(_) => Err(AttemptError::Unknown(
+                "timed out waiting for the commit".into(),
+            )),
+        }
+    }
+
+    /// Writes a command that a peer has encoded. The peer enforces the deadline by cancelling this call.
+    pub(crate) async fn write_forwarded(
+        &self,
+        command: &Command,
+        encoded: Bytes,
+        deadline: Instant,
+    ) -> Result<Outcome, AttemptError> {
+        flatten(self.begin(command, Some(encoded), deadline).await?.await)
+    }
+
+    /// Proposes a command. Commands that grow the store are throttled first.
+    async fn begin(
+        &self,
+        command: &Command,
+        encoded: Option<Bytes>,
+        deadline: Instant,
+    ) -> Result<Receiver, AttemptError> {
+        let may_grow = self.may_grow(command);
+        if may_grow && self.disk_high_water() {
+            return Err(AttemptError::Final(Error::DiskHighWater));
+        }
+        let encoded = self.proposer.encode(command, encoded);
+        let encoded = encoded.map_err(AttemptError::Final)?;
+        if may_grow && !self.consensus.budget().is_turn(encoded.len()) {
+            Box::pin(self.throttle(encoded.len(), deadline)).await?;
+        }
+        let outcome = self.proposer.queue(encoded).map_err(AttemptError::Final)?;
+        self.claims.expect(command);
+        Ok(outcome)
+    }
+
+    /// Waits for the log's rate limiter, which slows creates until a snapshot frees space. Settles are never throttled.
+    async fn throttle(&self, bytes: usize, deadline: Instant) -> Result<(), AttemptError> {
+        let _permit = self.long_polls.permit(bytes).map_err(AttemptError::Final)?;
+        let until = deadline.checked_sub(COMMIT_MARGIN).unwrap_or(deadline);
+        tokio::select! {
+            biased;
+            () = self.consensus.budget().turn(bytes) => Ok(()),
+            // The next leader's log may have space.
+            () = self.long_polls.stepped_down() => Err(AttemptError::NotLeader),
+            () = tokio::time::sleep_until(until.into()) => Err(AttemptError::Final(Error::Overloaded {
+                bound: "the log is full until the next snapshot is written".into(),
+                retry_after_ms: RETRY_AFTER.as_millis() as u64,
+            })),
+        }
+    }
+
+    /// Applies an action to tasks. A filter may take several entries, interleaved with other commands. If time runs out
+    /// or a later entry fails, the outcome reports partial progress.
+    pub(crate) async fn act(
+        &self,
+        mut act: TaskAction,
+        by: Option<&Caller>,
+        deadline: Instant,
+    ) -> Result<Outcome, AttemptError> {
+        // The tasks changed so far, and where the next entry resumes (0 before the first).
+        let (mut tasks, mut next_after_seq) = (0, 0);
+        loop {
+            let command = with_caller(Command::Act(act.clone()), by);
+            match self.write(&command, deadline).await {
+                Ok(Outcome::ActedOnAll {
+                    tasks: more,
+                    next_after_seq: next,
+                }) => (tasks, next_after_seq) = (tasks + more, next),
+                // Returning the error would claim that nothing was applied.
+                Err(_) if next_after_seq != 0 => break,
+                result => return result,
+            }
+            if next_after_seq == 0 || Instant::now() + ACT_MARGIN >= deadline {
+                break;
+            }
+            if let Target::Filter(filter) = &mut act.target {
+                filter.after_seq = next_after_seq;
+            }
+        }
+        Ok(Outcome::ActedOnAll {
+            tasks,
+            next_after_seq,
+        })
+    }
+
+    /// Deletes a queue: its tasks first, in several entries if there are many, and then its settings. If the deletion is
+    /// interrupted, the queue stays paused and limited, and is returned with the tasks that are left.
+    pub(crate) async fn delete_queue(
+        &self,
+        (namespace, queue): (&Name, &Name),
+        with_tasks: bool,
+        deadline: Instant,
+    ) -> Result<Outcome, AttemptError> {
+        self.confirm(deadline).await?;
+        let unfinished = |state: &State| state.unfinished(namespace, queue);
+        let tasks = self.state.read(unfinished);
+        if tasks > 0 && !with_tasks {
+            let queue = queue.clone();
+            let in_use = Rejection::QueueInUse { queue, tasks };
+            return Err(AttemptError::Final(Error::Rejected(in_use)));
+        }
+        let filter = TaskFilter {
+            queue: queue.clone(),
+            selection: match with_tasks {
+                true => Selection::default(),
+                false => Selection::of_states(TaskState::FINISHED),
+            },
+            kind: String::new(),
+            finished_from_ms: 0,
+            finished_before_ms: 0,
+            after_seq: 0,
+        };
+        let delete = TaskAction {
+            namespace: namespace.clone(),
+            target: Target::Filter(filter),
+            action: Action::Delete,
+        };
+        let deleted = self.act(delete, None, deadline).await?;
+        if !matches!(
+            deleted,
+            Outcome::ActedOnAll {
+                next_after_seq: 0,
+                ..
+            }
+        ) {
+            let left = self
+                .state
+                .read(|state| state.queue(namespace, queue, now_ms()));
+            return Ok(Outcome::Queue(Ok(Encoded(left))));
+        }
+        let set = |change| {
+            Command::ConfigureQueue(ConfigureQueue {
+                namespace: namespace.clone(),
+                queue: queue.clone(),
+                change,
+            })
+        };
+        let reset_settings = set(SettingsChange::Settings(Encoded::default()));
+        match self.write(&reset_settings, deadline).await? {
+            Outcome::Queue(Ok(_)) => {
+                self.write(&set(SettingsChange::Paused(false)), deadline)
+                    .await
+            }
+            rejected => Ok(rejected),
+        }
+    }
+
+    /// Proposes an internal command, never a client's, and waits for its outcome.
+    pub async fn propose(&self, command: Command, deadline: Instant) -> Result<Outcome, Error> {
+        let outcome = self.write(&command, deadline).await;
+        outcome.map_err(AttemptError::into_error)
+    }
+
+    pub(crate) async fn claim(
+        &self,
+        claim: Claim,
+        wait_ms: u64,
+        deadline: Instant,
+    ) -> Result<Response, AttemptError> {
+        let until = deadline.min(Instant::now() + Duration::from_millis(wait_ms));
+        let result = self
+            .claims
+            .enter(claim, until)
+            .map_err(AttemptError::Final)?;
+        let grant = match tokio::time::timeout_at(deadline.into(), result).await {
+            Ok(Ok(grant)) => grant?,
+            Ok(Err(_)) => return Err(AttemptError::Unknown("the member is stopping".into())),
+            Err(_) => {
+                return Err(AttemptError::Unknown(
+                    "timed out waiting for the commit".into(),
+                ));
+            }
+        };
+        if grant.is_empty() && !grant.committed {
+            // A newer leader may have tasks that this member has not seen.
+            self.confirm(deadline).await?;
+        }
+        let tasks: Vec<_> = self.state.read(|state| {
+            let view = grant.tasks().filter_map(|one| state.view_claimed(one));
+            view.collect()
+        });
+        // `grant` holds the tasks until their payloads are read, so they are released if the caller disconnects first.
+        let payloads = self.payloads(tasks.iter().map(|one| &one.task)).await?;
+        grant.take();
+        let with_payloads = tasks
+            .into_iter()
+            .zip(payloads)
+            .filter_map(|(mut one, payload)| {
+                // A missing payload means that the task was settled under another lease.
+                one.task.task.payload = payload?;
+                Some(one)
+            });
+        Ok(Response::Claimed(with_payloads.collect()))
+    }
+
+    /// Returns whether any member has recently reported that its disk is nearly full.
+    fn disk_high_water(&self) -> bool {
+        self.own_report.borrow().disk_high_water || self.peers.has_high_disk(DISK_REPORT_TTL)
+    }
+}
+
+/// Flattens the proposer's reply.
+pub(crate) fn flatten(
+    outcome: Result<Result<Outcome, ProposeError>, RecvError>,
+) -> Result<Outcome, AttemptError> {
+    Ok(outcome.map_err(|_| AttemptError::Unknown("the member is stopping".into()))??)
+}

@@ -1,0 +1,319 @@
+//! Pins the wire format of forwarded requests. Any difference breaks rolling upgrades: append lines, never edit them.
+
+use bytes::Bytes;
+use taskstore_api::v1;
+
+use crate::legacy;
+use crate::request::*;
+use state::commands::{Claimed, Command, Condition, Delete, Effect, Outcome, Write, WriteResult};
+use state::legacy::{LegacyCounters, LegacyTask};
+use state::model::{Caller, Carried, Encoded, Key, Rejection, TaskState, TaskView, Token};
+use state::query::{QueueCursor, QueueFilter, Record, Selection, TaskPage};
+use state::testing::golden::Golden;
+use state::testing::{claim_of, id, name};
+
+pub(crate) fn task() -> legacy::Task {
+    let view = LegacyTask {
+        seq: 1,
+        namespace: name("ns"),
+        queue: name("q"),
+        id: id("t1"),
+        kind: "mail".into(),
+        content_type: "text/plain".into(),
+        priority: 2,
+        not_before_ms: 3,
+        lease_ms: 4,
+        attempts_max: 5,
+        state: TaskState::Running,
+        attempts: 6,
+        abandonments: 7,
+        created_ms: 8,
+        finished_ms: 9,
+        token: 10,
+        result: Bytes::from_static(b"r"),
+        error: "e".into(),
+        payload_bytes: 11,
+        payload_hash: [12; 16],
+        revision: 13,
+    };
+    (view, Bytes::from_static(b"p"))
+}
+
+fn requests(golden: &mut Golden) {
+    let claim = claim_of(&["q"], "c1", 2);
+    let list = List {
+        namespace: name("ns"),
+        queue: name("q"),
+        selection: Selection::of_states([TaskState::Available, TaskState::Discarded]),
+        page_size: 3,
+        after_seq: 4,
+        with_payload: true,
+    };
+    golden.line("request/write", Request::Write(Command::Tick));
+    golden.line(
+        "request/claim",
+        Request::Claim {
+            claim,
+            wait_ms: 300,
+        },
+    );
+    golden.line(
+        "request/get",
+        Request::Get {
+            namespace: name("ns"),
+            id: id("t1"),
+            with_payload: true,
+        },
+    );
+    golden.line("request/list", Request::List(list));
+    golden.line(
+        "request/queue_stats",
+        Request::QueueStats {
+            namespace: name("ns"),
+            queue: name("q"),
+        },
+    );
+}
+
+fn answers(golden: &mut Golden) {
+    let mut ok = |what: &str, response| golden.line(what, Ok::<Response, Error>(response));
+    ok("answer/outcome", Response::Outcome(Outcome::Done));
+    let claimed = Claimed {
+        task: task(),
+        token: Token(2),
+        lease_ms: 3,
+    };
+    ok("answer/claimed", Response::LegacyClaimed(vec![claimed]));
+    ok("answer/task", Response::LegacyTask(Box::new(task())));
+    let page = TaskPage {
+        tasks: vec![task()],
+        next_after_seq: 1,
+        revision: 2,
+    };
+    ok("answer/page", Response::LegacyPage(page));
+    let stats = LegacyCounters([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13]);
+    ok("answer/queue_stats", Response::LegacyStats(stats));
+}
+
+fn errors(golden: &mut Golden) {
+    let mut error = |what: &str, error| golden.line(what, Err::<Response, Error>(error));
+    let rejection = Rejection::TaskNotFound { id: id("t1") };
+    error("error/rejected", Error::Rejected(rejection));
+    for (what, cause) in [
+        ("error/no_leader", UnavailableCause::NoLeader),
+        ("error/not_ready", UnavailableCause::NotReady),
+    ] {
+        let unavailable = Error::Unavailable {
+            cause,
+            reason: "r".into(),
+            retry_after_ms: 300,
+        };
+        error(what, unavailable);
+    }
+    error(
+        "error/overloaded",
+        Error::Overloaded {
+            bound: "b".into(),
+            retry_after_ms: 300,
+        },
+    );
+    error("error/disk_high_water", Error::DiskHighWater);
+    let reason = "r".into();
+    error("error/outcome_unknown", Error::OutcomeUnknown { reason });
+    let bound = "b".into();
+    error("error/too_large", Error::TooLarge { bound });
+}
+
+/// Requests from feature level 2 on.
+fn records(golden: &mut Golden) {
+    let key = Key::parse("a/b").unwrap();
+    let write = Write {
+        namespace: name("ns"),
+        request_id: "r1".into(),
+        body_hash: [1; 16],
+        conditions: vec![Condition::Record {
+            key: key.clone(),
+            revision: 300,
+        }],
+        effects: vec![Effect::Delete(Delete { key: key.clone() })],
+        waits: false,
+    };
+    let get = Request::GetRecords {
+        namespace: name("ns"),
+        keys: vec![key.clone()],
+    };
+    golden.line("request/get_records", get);
+    let list = ListRecords {
+        namespace: name("ns"),
+        prefix: "a/".into(),
+        descending: true,
+        page_size: 3,
+        after: Some(key.clone()),
+    };
+    golden.line("request/list_records", Request::ListRecords(list));
+    let written = Request::WriteRecords {
+        write: write.clone(),
+        wait_ms: 300,
+    };
+    golden.line("request/write_records", written);
+    let each = vec![Command::Write(write), Command::Tick];
+    golden.line("request/write_each", Request::WriteEach(each));
+    let record = Record {
+        key,
+        value: Bytes::from_static(b"v"),
+        revision: 1,
+        expires_ms: 2,
+        holder: "h".into(),
+        lease_token: 3,
+        lease_ms: 4,
+    };
+    let records = Records {
+        records: vec![record],
+        more: true,
+        revision: 5,
+    };
+    let mut ok = |what: &str, response| golden.line(what, Ok::<Response, Error>(response));
+    ok("answer/records", Response::Records(records));
+    ok("answer/outcomes", Response::Outcomes(vec![Outcome::Done]));
+}
+
+/// Added at feature level 2.
+fn of_level_2(golden: &mut Golden) {
+    let ok = Ok::<Response, Error>;
+    let counts = Response::LegacyCounts(LegacyCounters::default(), 14);
+    golden.line("2/answer/queue_counts", ok(counts));
+    let place = QueueCursor {
+        namespace: "ns".into(),
+        queue: "r".into(),
+    };
+    let filter = QueueFilter {
+        namespace: Some(name("ns")),
+        prefix: "q".into(),
+    };
+    let list = ListQueues {
+        filter,
+        from: place.clone(),
+        page_size: 3,
+        with_recent: true,
+    };
+    golden.line("2/request/list_queues", Request::ListQueues(list));
+    golden.line("2/request/list_members", Request::ListMembers);
+    let queues = vec![("ns".into(), "q".into(), LegacyCounters::default(), 14)];
+    let queues = Response::LegacyQueues(queues, Some(place), vec![vec![[1, 2, 3, 4, 5]]]);
+    golden.line("2/answer/queues", ok(queues));
+    let said = MemberStatus {
+        leads: true,
+        ready: true,
+        disk_high_water: false,
+        version: "1.2.3".into(),
+        applied_index: 4,
+        backup_ms: 5,
+    };
+    let member = MemberView {
+        id: 1,
+        name: "m1".into(),
+        is_voter: true,
+        status: Some(said),
+    };
+    golden.line("2/answer/members", ok(Response::Members(vec![member])));
+}
+
+/// Added at feature level 3.
+fn of_level_3(golden: &mut Golden) {
+    let ok = Ok::<Response, Error>;
+    let (namespace, queue) = (name("ns"), name("q"));
+    golden.line(
+        "3/request/get_queue",
+        Request::GetQueue { namespace, queue },
+    );
+    let queue = v1::Queue {
+        queue: "q".into(),
+        paused: true,
+        ..v1::Queue::default()
+    };
+    golden.line("3/answer/queue", ok(Response::Queue(Encoded(queue))));
+    let first = Box::new(Response::LegacyTask(Box::new(task())));
+    let more = Response::LegacyExtended(first, vec![Bytes::from_static(&[1, 2])]);
+    golden.line("3/answer/more", ok(more));
+    golden.line("3/request/tell_time", Request::GetTime);
+    golden.line("3/answer/time", ok(Response::Time { unix_ms: 300 }));
+}
+
+fn of_level_5(golden: &mut Golden) {
+    let delete = Request::DeleteQueue {
+        namespace: name("ns"),
+        queue: name("q"),
+        with_tasks: true,
+    };
+    golden.line("5/request/delete_queue", delete);
+    let run = Request::RunSchedule {
+        namespace: name("ns"),
+        name: name("s"),
+        id: id("t1"),
+    };
+    golden.line("5/request/run_schedule", run);
+    let list = List {
+        namespace: name("ns"),
+        queue: name("q"),
+        selection: Selection {
+            states: Vec::new(),
+            labels: vec!["l".into()],
+        },
+        page_size: 9,
+        after_seq: 0,
+        with_payload: false,
+    };
+    golden.line("5/request/list_labelled", Request::List(list));
+    let called = Request::ListMembers.with_caller(Caller::Token("t".into()));
+    golden.line("5/request/called", called);
+    let ok = Ok::<Response, Error>;
+    let shown = TaskView {
+        seq: 1,
+        task: v1::Task {
+            id: "t1".into(),
+            ..v1::Task::default()
+        },
+        carried: Carried::of(b"\xa2\x06\x01t"),
+    };
+    let claimed = Claimed {
+        task: shown.clone(),
+        token: Token(2),
+        lease_ms: 3,
+    };
+    golden.line("5/answer/claimed", ok(Response::Claimed(vec![claimed])));
+    golden.line("5/answer/task", ok(Response::Task(Box::new(shown.clone()))));
+    let page = TaskPage {
+        tasks: vec![shown],
+        next_after_seq: 1,
+        revision: 2,
+    };
+    golden.line("5/answer/page", ok(Response::Page(page)));
+    golden.line("5/answer/queues", ok(Response::Queues(Vec::new(), None)));
+    golden.line("5/answer/acquired", ok(acquired()));
+}
+
+pub(crate) fn acquired() -> Response {
+    let written = WriteResult {
+        done: true,
+        revision: 1,
+        added: Vec::new(),
+        found: Vec::new(),
+    };
+    Response::Acquired {
+        written,
+        lease_ms: 2,
+    }
+}
+
+#[test]
+fn forwarded_requests_and_responses_keep_their_encoding() {
+    let mut golden = Golden::default();
+    requests(&mut golden);
+    answers(&mut golden);
+    errors(&mut golden);
+    records(&mut golden);
+    of_level_2(&mut golden);
+    of_level_3(&mut golden);
+    of_level_5(&mut golden);
+    golden.check(include_str!("golden.txt"));
+}

@@ -1,0 +1,968 @@
+//! Tests the service on a real Raft cluster, with failovers, disconnected callers and full disks.
+
+pub(crate) mod golden;
+mod slow_follower;
+mod sustained_load;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use taskstore_api::v1;
+use tokio::sync::{oneshot, watch};
+use tokio::task::JoinHandle;
+
+use crate::claims::Grant;
+use crate::metrics::Metrics;
+use crate::request::{
+    ChangesAfter, Error, List, LocalRequest, Request, Response, UnavailableCause,
+};
+use crate::{AttemptError, Origin, Service};
+use limits::{
+    ANSWER_BYTES_MAX, BATCH_ITEMS_MAX, COMMAND_BYTES_MAX, COMMANDS_BESIDE_MIN,
+    PROPOSALS_WAITING_BYTES_MAX, WAITERS_MAX,
+};
+use raft::consensus::Consensus;
+use raft::testing::cluster::{Above, ClusterOf, id};
+use raft::transport::peers::Peers;
+use raft::transport::wire::Facts;
+use state::commands::{
+    Acquire, Action, Claim, Claimed, Command, Effect, ExtendLease, HeldLease, Lease, Outcome,
+    Settle, SettleAction, Target, TaskAction, TaskFilter,
+};
+use state::legacy::LegacyCreate;
+use state::model::{CreateTasks, Key, Name, NewTask, Rejection, TaskId, TaskView, Token};
+use state::query::{Selection, TaskPage};
+use state::testing::creation;
+use state::testing::records::write;
+use storage::store::Store;
+
+pub type Cluster = ClusterOf<Service>;
+type Answer = Result<Response, Error>;
+
+const SOON: Duration = Duration::from_secs(60);
+const A_WHILE_MS: u64 = 50_000;
+
+impl Above for Service {
+    fn start(
+        consensus: Consensus,
+        store: Arc<Store>,
+        peers: Arc<Peers>,
+        own: watch::Receiver<Facts>,
+    ) -> Service {
+        Service::new(consensus, store, peers, own, Arc::new(Metrics::default()))
+    }
+
+    async fn answer(&self, request: Bytes, deadline: tokio::time::Instant) -> Bytes {
+        self.serve_peer(request, deadline.into_std()).await
+    }
+}
+
+fn name(text: &str) -> Name {
+    Name::parse(text).unwrap()
+}
+
+pub fn create_with(ids: &[String], lease_ms: u64, payload: &[u8]) -> Command {
+    let task = |id: &String| NewTask {
+        id: TaskId::parse(id).unwrap(),
+        kind: String::new(),
+        content_type: String::new(),
+        priority: 0,
+        not_before_ms: 0,
+        lease_ms,
+        attempts_max: 3,
+        payload_hash: state::model::payload_hash(payload),
+        payload: Bytes::copy_from_slice(payload),
+    };
+    Command::Create(LegacyCreate {
+        namespace: name("n"),
+        queue: name("q"),
+        tasks: ids.iter().map(task).collect(),
+    })
+}
+
+fn create(id: &str) -> Request {
+    Request::Write(create_with(&[id.to_owned()], 60_000, b"work"))
+}
+
+fn claim(claim_id: &str, wait_ms: u64) -> Request {
+    Request::Claim {
+        claim: Claim {
+            namespace: name("n"),
+            queues: vec![name("q"), name("other")],
+            tasks_max: 10,
+            bytes_max: 1 << 20,
+            lease_ms: 0,
+            claim_id: claim_id.into(),
+            worker: String::new(),
+        },
+        wait_ms,
+    }
+}
+
+fn complete(id: &str, token: Token) -> Request {
+    let lease = Lease {
+        namespace: name("n"),
+        id: TaskId::parse(id).unwrap(),
+        token,
+    };
+    let action = SettleAction::Complete {
+        result: Bytes::new(),
+    };
+    Request::Write(Command::Settle(vec![Settle { lease, action }]))
+}
+
+fn tasks(answer: Answer) -> Vec<Claimed<TaskView>> {
+    match answer {
+        Ok(Response::Claimed(tasks)) => tasks,
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Test helpers for a cluster of services.
+pub trait Serving {
+    async fn ask(&self, n: u64, request: Request) -> Answer;
+    fn asking(&self, n: u64, request: Request, origin: Origin) -> JoinHandle<Answer>;
+    fn follower(&self, leader: u64) -> u64;
+    /// Returns a leader that serves requests.
+    async fn serving_leader(&self) -> u64;
+    /// Returns a leader that has lost its quorum.
+    async fn leader_alone(&mut self) -> u64;
+    fn view(&self, n: u64, id: &str) -> Option<v1::Task>;
+    fn last_applied(&self, n: u64) -> u64;
+    /// Waits until `holds` returns true, checking after each applied entry.
+    async fn until(&self, n: u64, holds: impl Fn() -> bool);
+    async fn raise_level(&self, leader: u64);
+    async fn parked(&self, n: u64, count: u64);
+}
+
+impl Serving for Cluster {
+    async fn ask(&self, n: u64, request: Request) -> Answer {
+        let service = &self.member(n).above;
+        let deadline = Instant::now() + SOON;
+        service.serve(request, Origin::Client, deadline).await
+    }
+
+    fn asking(&self, n: u64, request: Request, origin: Origin) -> JoinHandle<Answer> {
+        let service = self.member(n).above.clone();
+        tokio::spawn(async move { service.serve(request, origin, Instant::now() + SOON).await })
+    }
+
+    fn follower(&self, leader: u64) -> u64 {
+        *self.running.keys().find(|n| **n != leader).unwrap()
+    }
+
+    async fn serving_leader(&self) -> u64 {
+        let leader = self.leader().await;
+        self.ask(leader, claim("nobody", 0)).await.unwrap();
+        leader
+    }
+
+    async fn leader_alone(&mut self) -> u64 {
+        let leader = self.serving_leader().await;
+        while self.running.len() > 1 {
+            let follower = self.follower(leader);
+            self.stop(follower).await;
+        }
+        leader
+    }
+
+    fn view(&self, n: u64, id: &str) -> Option<v1::Task> {
+        let id = TaskId::parse(id).unwrap();
+        self.member(n)
+            .store
+            .read(|state| Some(state.get(&name("n"), &id)?.task))
+    }
+
+    fn last_applied(&self, n: u64) -> u64 {
+        let (applied, _) = self.member(n).store.applied_state();
+        applied.map_or(0, |log_id| log_id.index)
+    }
+
+    async fn until(&self, n: u64, holds: impl Fn() -> bool) {
+        let mut progress = self.member(n).store.progress();
+        let held = progress.wait_for(|_| holds());
+        tokio::time::timeout(SOON, held).await.unwrap().unwrap();
+    }
+
+    async fn raise_level(&self, leader: u64) {
+        let raised = self.ask(leader, Request::Write(Command::SetLevel(2)));
+        raised.await.unwrap();
+    }
+
+    async fn parked(&self, n: u64, count: u64) {
+        let parked = async {
+            while self.member(n).above.waiters() != count {
+                tokio::task::yield_now().await;
+            }
+        };
+        tokio::time::timeout(SOON, parked).await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn undelivered_tasks_are_released_without_counting_an_attempt() {
+    let cluster = Cluster::start(1).await;
+    let leader = cluster.serving_leader().await;
+    cluster.ask(leader, create("a")).await.unwrap();
+    // The caller disconnects after the response is sent and before it is read.
+    let claims = &cluster.member(leader).above.claims;
+    let Request::Claim { claim, .. } = claim("lost", 0) else {
+        unreachable!()
+    };
+    let grant = claims.enter(claim, Instant::now()).unwrap().await.unwrap();
+    assert!(!grant.as_ref().unwrap().is_empty());
+    assert_eq!(cluster.view(leader, "a").unwrap().attempts, 1);
+    drop(grant);
+    let back = || {
+        cluster
+            .view(leader, "a")
+            .is_some_and(|task| task.attempts == 0)
+    };
+    cluster.until(leader, back).await;
+    assert_eq!(cluster.view(leader, "a").unwrap().abandonments, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tasks_delivered_by_a_retry_are_not_released() {
+    let cluster = Cluster::start(1).await;
+    let leader = cluster.serving_leader().await;
+    cluster.ask(leader, create("a")).await.unwrap();
+    let claims = &cluster.member(leader).above.claims;
+    let Request::Claim { claim: first, .. } = claim("again", 0) else {
+        unreachable!()
+    };
+    let lost = claims.enter(first, Instant::now()).unwrap().await.unwrap();
+    let kept = tasks(cluster.ask(leader, claim("again", 0)).await);
+    assert_eq!(kept.len(), 1);
+    drop(lost);
+    // A release would be in the log before this create.
+    cluster.ask(leader, create("b")).await.unwrap();
+    let done = cluster.ask(leader, complete("a", kept[0].token)).await;
+    assert!(
+        matches!(&done, Ok(Response::Outcome(Outcome::Settled(each))) if each[0].is_ok()),
+        "{done:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_retry_during_the_first_response_gets_the_same_tasks() {
+    let cluster = Cluster::start(1).await;
+    let leader = cluster.serving_leader().await;
+    let claims = &cluster.member(leader).above.claims;
+    let enter = |claim_id: &str| {
+        let Request::Claim { claim, .. } = claim(claim_id, 0) else {
+            unreachable!()
+        };
+        claims.enter(claim, Instant::now() + SOON).unwrap()
+    };
+    let ids = async |answer: oneshot::Receiver<Result<Grant, AttemptError>>| {
+        let answer = tokio::time::timeout(SOON / 2, answer).await;
+        let grant = answer.expect("not only when its time is over").unwrap();
+        let claimed = grant.unwrap().take().into_iter();
+        let ids = claimed.map(|claimed| claimed.task.id.to_string());
+        ids.collect::<Vec<String>>()
+    };
+    cluster.ask(leader, create("a")).await.unwrap();
+    let (gone, again) = (enter("c"), enter("c"));
+    drop(gone);
+    assert_eq!(ids(again).await, ["a"]);
+
+    // One caller has disconnected, and the service cannot know which, because calls may be reordered.
+    let (one, other) = (enter("d"), enter("d"));
+    cluster.parked(leader, 2).await;
+    cluster.ask(leader, create("b")).await.unwrap();
+    assert_eq!(ids(one).await, ["b"]);
+    assert_eq!(ids(other).await, ["b"]);
+
+    // A caller that got an empty response is no longer waiting.
+    let silent = enter("e");
+    cluster.parked(leader, 1).await;
+    assert!(tasks(cluster.ask(leader, claim("e", 0)).await).is_empty());
+    cluster.ask(leader, create("c")).await.unwrap();
+    assert_eq!(ids(silent).await, [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cancelled_call_that_arrives_late_takes_no_task_from_its_retry() {
+    let cluster = Cluster::start(1).await;
+    let leader = cluster.serving_leader().await;
+    cluster.ask(leader, create("a")).await.unwrap();
+    let claims = &cluster.member(leader).above.claims;
+    let enter = async || {
+        let Request::Claim { claim, .. } = claim("c", 0) else {
+            unreachable!()
+        };
+        let grant = claims.enter(claim, Instant::now()).unwrap().await;
+        grant.unwrap().unwrap()
+    };
+    let (retry, cancelled) = (enter().await, enter().await);
+    let kept = retry.take();
+    drop(cancelled);
+    // A release would be in the log before this settle.
+    let done = cluster.ask(leader, complete("a", kept[0].token)).await;
+    assert!(
+        matches!(&done, Ok(Response::Outcome(Outcome::Settled(each))) if each[0].is_ok()),
+        "{done:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tasks_are_released_when_the_last_call_of_their_claim_ends() {
+    let cluster = Cluster::start(1).await;
+    let leader = cluster.serving_leader().await;
+    cluster.ask(leader, create("a")).await.unwrap();
+    let claims = &cluster.member(leader).above.claims;
+    for is_first_gone_first in [true, false] {
+        let enter = async || {
+            let Request::Claim { claim, .. } = claim("c", 0) else {
+                unreachable!()
+            };
+            let grant = claims.enter(claim, Instant::now()).unwrap().await;
+            let grant = grant.unwrap().unwrap();
+            assert_eq!(grant.tasks().len(), 1);
+            grant
+        };
+        let (first, second) = (enter().await, enter().await);
+        let (gone, left) = match is_first_gone_first {
+            true => (first, second),
+            false => (second, first),
+        };
+        drop(gone);
+        // A release would be in the log before this entry.
+        let entry = Request::Write(Command::Tick);
+        cluster.ask(leader, entry).await.unwrap();
+        assert_eq!(cluster.view(leader, "a").unwrap().attempts, 1);
+        drop(left);
+        let back = || cluster.view(leader, "a").unwrap().attempts == 0;
+        cluster.until(leader, back).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn waiters_fail_immediately_when_leadership_is_lost() {
+    let cluster = Cluster::start(3).await;
+    let leader = cluster.serving_leader().await;
+    let waiting = cluster.asking(leader, claim("w", A_WHILE_MS), Origin::Peer);
+    cluster.parked(leader, 1).await;
+    let to = cluster.follower(leader);
+    assert!(
+        cluster
+            .member(leader)
+            .consensus
+            .hand_over(id(to), SOON)
+            .await
+    );
+    let answer = tokio::time::timeout(SOON / 4, waiting).await.unwrap();
+    assert!(
+        matches!(
+            answer.unwrap(),
+            Err(Error::Unavailable {
+                cause: UnavailableCause::NoLeader,
+                ..
+            })
+        ),
+        "nothing was appended"
+    );
+    cluster.parked(leader, 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_claim_retried_on_the_next_leader_gets_the_same_tasks() {
+    let mut cluster = Cluster::start(3).await;
+    let first = cluster.serving_leader().await;
+    for id in ["a", "b"] {
+        cluster.ask(first, create(id)).await.unwrap();
+    }
+    let before = tasks(cluster.ask(first, claim("c", 0)).await);
+    assert_eq!(before.len(), 2);
+    cluster.stop(first).await;
+    let second = cluster.serving_leader().await;
+    let after = tasks(cluster.ask(cluster.follower(second), claim("c", 0)).await);
+    let held = |tasks: &[Claimed<TaskView>]| -> Vec<_> {
+        let of = |claimed: &Claimed<TaskView>| (claimed.task.task.id.clone(), claimed.token);
+        tasks.iter().map(of).collect()
+    };
+    assert_eq!(held(&before), held(&after));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_waiter_gets_a_task_created_through_another_member() {
+    let cluster = Cluster::start(3).await;
+    let leader = cluster.serving_leader().await;
+    let follower = cluster.follower(leader);
+    let waiting = cluster.asking(follower, claim("w", A_WHILE_MS), Origin::Client);
+    cluster.parked(leader, 1).await;
+    cluster.ask(follower, create("a")).await.unwrap();
+    let got = tasks(waiting.await.unwrap());
+    assert_eq!(got[0].task.task.payload, "work");
+    cluster.parked(leader, 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_idle_store_writes_only_one_tick_per_deadline() {
+    let cluster = Cluster::start(1).await;
+    let leader = cluster.serving_leader().await;
+    let short = create_with(&["a".to_owned()], 1_500, b"");
+    cluster.ask(leader, Request::Write(short)).await.unwrap();
+    let got = tasks(cluster.ask(leader, claim("c", 0)).await);
+    assert_eq!(got.len(), 1);
+    let claimed_at = cluster.last_applied(leader);
+    let idle = cluster.asking(leader, claim("idle", A_WHILE_MS), Origin::Client);
+    cluster.parked(leader, 1).await;
+    // Until the lease has expired, only one entry is written: the tick that ends the lease. The idle claim
+    // takes the task.
+    let abandoned = || cluster.view(leader, "a").unwrap().abandonments == 1;
+    cluster.until(leader, abandoned).await;
+    assert_eq!(tasks(idle.await.unwrap()).len(), 1);
+    assert_eq!(cluster.last_applied(leader), claimed_at + 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_nearly_full_disk_rejects_creates_everywhere_but_not_settles() {
+    let cluster = Cluster::start(3).await;
+    let leader = cluster.serving_leader().await;
+    let follower = cluster.follower(leader);
+    cluster.ask(leader, create("a")).await.unwrap();
+    let token = tasks(cluster.ask(leader, claim("c", 0)).await)[0].token;
+    let own = &cluster.member(follower).own;
+    own.send_modify(|facts| facts.disk_high_water = true);
+    let mut tries = 0;
+    // The leader learns of it with the next heartbeat.
+    loop {
+        tries += 1;
+        match cluster.ask(leader, create(&format!("b{tries}"))).await {
+            Err(Error::DiskHighWater) => break,
+            other => assert!(other.is_ok() && tries < 10_000, "{other:?}"),
+        }
+    }
+    for n in 1..=3 {
+        assert_eq!(
+            cluster.ask(n, create("c")).await,
+            Err(Error::DiskHighWater),
+            "through member {n}"
+        );
+    }
+    cluster.ask(follower, complete("a", token)).await.unwrap();
+    assert_eq!(
+        tasks(cluster.ask(leader, claim("d", 0)).await).len(),
+        (tries - 1).min(10)
+    );
+    let own = &cluster.member(follower).own;
+    own.send_modify(|facts| facts.disk_high_water = false);
+    while cluster.ask(leader, create("c")).await.is_err() {
+        tokio::task::yield_now().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_extended_id_is_rejected_until_all_members_support_it() {
+    let cluster = Cluster::start(3).await;
+    let leader = cluster.serving_leader().await;
+    let get = Request::Get {
+        namespace: name("n"),
+        id: TaskId::parse("user:42").unwrap(),
+        with_payload: false,
+    };
+    let members = [leader, cluster.follower(leader)];
+    for n in members {
+        for request in [create("user:42"), get.clone()] {
+            let rejected = Err(Error::Rejected(Rejection::FeatureNotActive { level: 2 }));
+            assert_eq!(cluster.ask(n, request).await, rejected);
+        }
+    }
+    let raised = cluster
+        .member(leader)
+        .above
+        .propose(Command::SetLevel(2), Instant::now() + SOON);
+    raised.await.unwrap();
+    for n in members {
+        let store = &cluster.member(n).store;
+        cluster
+            .until(n, || store.read(|state| state.feature_level()) == 2)
+            .await;
+        cluster.ask(n, create("user:42")).await.unwrap();
+        cluster.ask(n, get.clone()).await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_page_of_many_large_tasks_passes_through_a_follower() {
+    let cluster = Cluster::start(3).await;
+    let leader = cluster.serving_leader().await;
+    let payload = vec![7; 100 << 10];
+    for n in 0..90 {
+        let create = create_with(&[format!("t{n}")], 60_000, &payload);
+        cluster.ask(leader, Request::Write(create)).await.unwrap();
+    }
+    let (mut after_seq, mut seen) = (0, 0);
+    loop {
+        let list = List {
+            namespace: name("n"),
+            queue: name("q"),
+            selection: Selection::default(),
+            page_size: 1_000,
+            after_seq,
+            with_payload: true,
+        };
+        let follower = cluster.follower(leader);
+        let page: TaskPage = match cluster.ask(follower, Request::List(list)).await {
+            Ok(Response::Page(page)) => page,
+            other => panic!("{:?}", other.err()),
+        };
+        let bytes: usize = page
+            .tasks
+            .iter()
+            .map(|shown| shown.task.payload.len())
+            .sum();
+        assert!(bytes <= ANSWER_BYTES_MAX);
+        seen += page.tasks.len();
+        after_seq = page.next_after_seq;
+        if after_seq == 0 {
+            break;
+        }
+    }
+    assert_eq!(seen, 90);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_oversized_command_is_rejected_and_the_leader_continues() {
+    let cluster = Cluster::start(1).await;
+    let leader = cluster.serving_leader().await;
+    let large = create_with(&["a".to_owned()], 60_000, &vec![7; COMMAND_BYTES_MAX]);
+    let rejected = cluster.ask(leader, Request::Write(large)).await;
+    assert!(
+        matches!(rejected, Err(Error::TooLarge { .. })),
+        "{rejected:?}"
+    );
+    cluster.ask(leader, create("b")).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_without_a_quorum_does_not_report_an_empty_queue() {
+    let mut cluster = Cluster::start(3).await;
+    let leader = cluster.leader_alone().await;
+    let service = &cluster.member(leader).above;
+    let deadline = Instant::now() + Duration::from_secs(2);
+    let answer = service.serve(claim("c", 0), Origin::Client, deadline).await;
+    assert!(
+        matches!(answer, Err(Error::Unavailable { .. })),
+        "{answer:?}"
+    );
+    // The write was appended and may still commit, so its outcome is unknown.
+    let deadline = Instant::now() + Duration::from_secs(1);
+    let answer = service.serve(create("a"), Origin::Client, deadline).await;
+    assert!(
+        matches!(
+            answer,
+            Err(Error::OutcomeUnknown { .. } | Error::Unavailable { .. })
+        ),
+        "{answer:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn queued_commands_fail_without_being_appended_after_quorum_loss() {
+    let mut cluster = Cluster::start(3).await;
+    let leader = cluster.leader_alone().await;
+    let proposer = cluster.member(leader).above.proposer();
+    let log_end = || cluster.member(leader).consensus.metrics().last_log_index;
+    let before = log_end();
+    let _on_its_way = proposer.propose(create_with(&["a".to_owned()], 60_000, b""));
+    // A later command could otherwise still join the entry.
+    while log_end() == before {
+        tokio::task::yield_now().await;
+    }
+    let answer = cluster.ask(leader, create("b")).await;
+    assert!(
+        matches!(answer, Err(Error::Unavailable { .. })),
+        "{answer:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn pending_proposals_are_limited_in_bytes() {
+    let mut cluster = Cluster::start(3).await;
+    let leader = cluster.leader_alone().await;
+    let proposer = cluster.member(leader).above.proposer();
+    let log_end = || cluster.member(leader).consensus.metrics().last_log_index;
+    // These commands fill the pipeline and never commit: one entry of one command, and two of the minimum batch size.
+    // All later commands wait.
+    let small = create_with(&["a".to_owned()], 60_000, b"");
+    let mut begun = Vec::new();
+    for commands in [1, COMMANDS_BESIDE_MIN, COMMANDS_BESIDE_MIN] {
+        let before = log_end();
+        let propose = |_| proposer.propose(small.clone()).unwrap();
+        begun.extend((0..commands).map(propose));
+        while log_end() == before {
+            tokio::task::yield_now().await;
+        }
+    }
+    let large = create_with(&["b".to_owned()], 60_000, &vec![7; 1 << 20]);
+    let most = PROPOSALS_WAITING_BYTES_MAX >> 20;
+    let mut waiting = Vec::new();
+    for _ in 0..most - 1 {
+        waiting.push(proposer.propose(large.clone()).unwrap());
+    }
+    let rejected = [large.clone(), large].map(|command| proposer.propose(command).err());
+    assert!(
+        matches!(rejected[1], Some(Error::Overloaded { .. })),
+        "{rejected:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn claims_over_the_waiter_limit_are_rejected() {
+    let cluster = Cluster::start(1).await;
+    let leader = cluster.serving_leader().await;
+    let claims = &cluster.member(leader).above.claims;
+    let until = Instant::now() + SOON;
+    let mut waiting = Vec::new();
+    for n in 0..WAITERS_MAX {
+        let Request::Claim { claim, .. } = claim(&format!("c{n}"), 0) else {
+            unreachable!()
+        };
+        waiting.push(claims.enter(claim, until).unwrap());
+    }
+    cluster.parked(leader, WAITERS_MAX as u64).await;
+    let rejected = cluster.ask(leader, claim("more", A_WHILE_MS)).await;
+    assert!(
+        matches!(rejected, Err(Error::Overloaded { .. })),
+        "{rejected:?}"
+    );
+    assert!(tasks(cluster.ask(leader, claim("no wait", 0)).await).is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_long_poll_fails_when_the_leader_is_lost() {
+    let mut cluster = Cluster::start(3).await;
+    let leader = cluster.serving_leader().await;
+    cluster.raise_level(leader).await;
+    let left = cluster.follower(leader);
+    let store = cluster.member(left).store.clone();
+    let has_risen = || store.read(|state| state.feature_level()) == 2;
+    cluster.until(left, has_risen).await;
+    let ask = ChangesAfter {
+        namespace: name("n"),
+        prefix: String::new(),
+        after_revision: 0,
+        after_key: None,
+    };
+    let changes = Request::Local(LocalRequest::Changes {
+        query: ask,
+        wait_ms: A_WHILE_MS,
+        by: None,
+    });
+    let waiting = cluster.asking(left, changes, Origin::Client);
+    cluster.parked(left, 1).await;
+    for other in (1..=3).filter(|n| *n != left) {
+        cluster.stop(other).await;
+    }
+    let ended = waiting.await.unwrap();
+    let no_leader = UnavailableCause::NoLeader;
+    assert!(
+        matches!(&ended, Err(Error::Unavailable { cause, .. }) if *cause == no_leader),
+        "{ended:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn waiting_for_a_deleted_task_returns_immediately() {
+    let cluster = Cluster::start(1).await;
+    let leader = cluster.serving_leader().await;
+    cluster.raise_level(leader).await;
+    cluster.ask(leader, create("a")).await.unwrap();
+    let read = |state: &state::State| state.get(&name("n"), &TaskId::parse("a").unwrap());
+    let seen = cluster.member(leader).store.read(read).unwrap();
+    let delete = Command::Act(TaskAction {
+        namespace: name("n"),
+        target: Target::Ids(vec![TaskId::parse("a").unwrap()]),
+        action: Action::Delete,
+    });
+    cluster.ask(leader, Request::Write(delete)).await.unwrap();
+    let waits = &cluster.member(leader).above.waits;
+    let ended = waits.finished(&seen, Instant::now() + SOON);
+    let ended = tokio::time::timeout(SOON / 2, ended).await;
+    ended.expect("not only when its time is over").unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_retried_acquire_returns_the_remaining_lease_time() {
+    const LEASE_MS: u64 = 60_000;
+    let cluster = Cluster::start(3).await;
+    let leader = cluster.serving_leader().await;
+    cluster.raise_level(leader).await;
+    let key = Key::parse("lock").unwrap();
+    let effect = Effect::Acquire(Acquire {
+        key: key.clone(),
+        holder: String::new(),
+        lease_ms: LEASE_MS,
+        drop: false,
+    });
+    let acquire = |id: &str| Request::WriteRecords {
+        write: write(id, Vec::new(), vec![effect.clone()]),
+        wait_ms: 0,
+    };
+    let follower = cluster.follower(leader);
+    let level = || {
+        cluster
+            .member(follower)
+            .store
+            .read(|state| state.feature_level())
+    };
+    cluster.until(follower, || level() == 2).await;
+    let first = cluster.ask(follower, acquire("a")).await;
+    let Ok(Response::Outcome(Outcome::Written(Ok(written)))) = &first else {
+        panic!("no member of level 2 can read {first:?}");
+    };
+    let raise = Request::Write(Command::SetLevel(3));
+    cluster.ask(leader, raise).await.unwrap();
+    cluster.until(follower, || level() == 3).await;
+    let token = written.revision;
+    // Each retry's entry advances lease time.
+    let again = async |n| {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+        let answer = cluster.ask(n, acquire("a")).await;
+        let Ok(Response::Acquired { written, lease_ms }) = answer else {
+            panic!("{answer:?}");
+        };
+        assert_eq!(written.revision, token);
+        lease_ms
+    };
+    let (sooner, later) = (again(leader).await, again(follower).await);
+    assert!(
+        LEASE_MS > sooner && sooner > later && later > 0,
+        "{sooner} {later}"
+    );
+    let held = HeldLease::Record {
+        key,
+        token: Token(token),
+    };
+    let shorten = Effect::Extend(ExtendLease { held, lease_ms: 1 });
+    let shorten = Request::WriteRecords {
+        write: write("b", Vec::new(), vec![shorten]),
+        wait_ms: 0,
+    };
+    cluster.ask(leader, shorten).await.unwrap();
+    assert_eq!(again(leader).await, 0, "the lease has ended");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_oversized_command_does_not_hide_the_other_outcomes() {
+    let cluster = Cluster::start(1).await;
+    let leader = cluster.serving_leader().await;
+    cluster.raise_level(leader).await;
+    let small = create_with(&["a".to_owned()], 60_000, b"");
+    let large = create_with(&["b".to_owned()], 60_000, &vec![7; COMMAND_BYTES_MAX]);
+    let each = Request::WriteEach(vec![small, large.clone()]);
+    let answer = cluster.ask(leader, each).await;
+    let Ok(Response::Outcomes(outcomes)) = &answer else {
+        panic!("{:?}", answer.err());
+    };
+    assert!(matches!(&outcomes[0], Outcome::Created(each) if each[0].is_ok()));
+    assert!(
+        matches!(&outcomes[1], Outcome::Settled(each) if matches!(each[0], Err(Rejection::Quota { .. })))
+    );
+    let none = cluster.ask(leader, Request::WriteEach(vec![large])).await;
+    assert!(
+        matches!(none, Err(Error::TooLarge { .. })),
+        "nothing was done"
+    );
+}
+
+/// Enough tasks for three entries of 10,000 each.
+const MANY: usize = 25_000;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_interrupted_bulk_action_reports_its_progress() {
+    let cluster = Cluster::start(1).await;
+    let leader = cluster.serving_leader().await;
+    cluster.raise_level(leader).await;
+    let ids: Vec<String> = (0..MANY).map(|number| format!("t{number}")).collect();
+    for ids in ids.chunks(BATCH_ITEMS_MAX) {
+        let create = Request::Write(create_with(ids, 60_000, b""));
+        cluster.ask(leader, create).await.unwrap();
+    }
+    let filter = TaskFilter {
+        queue: name("q"),
+        selection: Selection::default(),
+        kind: String::new(),
+        finished_from_ms: 0,
+        finished_before_ms: 0,
+        after_seq: 0,
+    };
+    let cancel = Command::Act(TaskAction {
+        namespace: name("n"),
+        target: Target::Filter(filter),
+        action: Action::Cancel,
+    });
+    let acting = cluster.asking(leader, Request::Write(cancel), Origin::Client);
+    let is_first_cancelled = || {
+        let first = cluster.view(leader, "t0").unwrap();
+        first.state() == v1::TaskState::Cancelled
+    };
+    cluster.until(leader, is_first_cancelled).await;
+    cluster.member(leader).raft.shutdown().await.unwrap();
+    let answer = acting.await.unwrap();
+    let Ok(Response::Outcome(Outcome::ActedOnAll {
+        tasks,
+        next_after_seq,
+    })) = answer
+    else {
+        panic!("{answer:?}");
+    };
+    let changed = 10_000..MANY as u64;
+    assert!(changed.contains(&tasks) && next_after_seq > 0, "{tasks}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_waiting_claim_gets_its_task_with_the_entry_that_creates_it() {
+    let cluster = Cluster::start(1).await;
+    let leader = cluster.serving_leader().await;
+    let mut entries = Vec::new();
+    for number in 0..20 {
+        let waiting = claim(&format!("c{number}"), A_WHILE_MS);
+        let waiting = cluster.asking(leader, waiting, Origin::Client);
+        cluster.parked(leader, 1).await;
+        let before = cluster.last_applied(leader);
+        let created = cluster.ask(leader, create(&format!("t{number}"))).await;
+        created.unwrap();
+        assert_eq!(tasks(waiting.await.unwrap()).len(), 1);
+        entries.push(cluster.last_applied(leader) - before);
+    }
+    // On a busy machine, the create may be proposed alone.
+    assert!(entries.contains(&1), "{entries:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_early_claim_keeps_waiting_if_nothing_is_created() {
+    let cluster = Cluster::start(1).await;
+    let leader = cluster.serving_leader().await;
+    cluster.ask(leader, create("a")).await.unwrap();
+    assert_eq!(tasks(cluster.ask(leader, claim("c", 0)).await).len(), 1);
+    let waiting = cluster.asking(leader, claim("w", A_WHILE_MS), Origin::Client);
+    cluster.parked(leader, 1).await;
+    // The task already exists, so nothing is created.
+    cluster.ask(leader, create("a")).await.unwrap();
+    cluster.ask(leader, create("b")).await.unwrap();
+    let got = tasks(waiting.await.unwrap());
+    assert_eq!(got[0].task.task.id, "b");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn followers_respond_like_the_leader_at_every_level() {
+    let cluster = Cluster::start(3).await;
+    let leader = cluster.serving_leader().await;
+    let follower = cluster.follower(leader);
+    for level in 1..=state::model::FEATURE_LEVEL {
+        let raise = Request::Write(Command::SetLevel(level));
+        cluster.ask(leader, raise).await.unwrap();
+        let id = format!("t{level}");
+        let traced = v1::NewTask {
+            traceparent: "00-1".into(),
+            ..Default::default()
+        };
+        let create = CreateTasks {
+            namespace: name("n"),
+            queue: name("q"),
+            tasks: vec![creation(&id, traced)],
+        };
+        cluster
+            .ask(leader, Request::Write(create.at_level(level)))
+            .await
+            .unwrap();
+        let get = Request::Get {
+            namespace: name("n"),
+            id: TaskId::parse(&id).unwrap(),
+            with_payload: true,
+        };
+        let got = cluster.ask(follower, get.clone()).await.unwrap();
+        assert_eq!(got.carried()[0].bytes().is_empty(), level < 5);
+        assert_eq!(cluster.ask(leader, get).await, Ok(got), "level {level}");
+        let mut claimed = Vec::new();
+        for n in [follower, leader] {
+            claimed.push(tasks(cluster.ask(n, claim(&id, 0)).await).remove(0).task);
+        }
+        assert_eq!(claimed[0], claimed[1], "level {level}");
+        assert_eq!(claimed[0].task.payload, id);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_has_not_applied_its_log_never_reports_a_feature_as_inactive() {
+    use crate::Backend;
+    let cluster = Cluster::start(1).await;
+    let member = cluster.member(cluster.serving_leader().await);
+    member.own.send_modify(|facts| facts.ready = false);
+    let deadline = Instant::now() + SOON;
+    let listed = member.above.call(Request::ListMembers, deadline).await;
+    for error in [member.above.feature_level().err(), listed.err()] {
+        let cause = UnavailableCause::NotReady;
+        assert!(
+            matches!(error, Some(Error::Unavailable { cause: found, .. }) if found == cause),
+            "{error:?}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_interrupted_queue_delete_keeps_the_pause_and_the_limits() {
+    use state::commands::{ConfigureQueue, SettingsChange};
+    let cluster = Cluster::start(1).await;
+    let leader = cluster.serving_leader().await;
+    let settings = v1::QueueRules {
+        running_max: 1,
+        ..Default::default()
+    };
+    let set = |change| {
+        let (namespace, queue) = (name("n"), name("q"));
+        Command::ConfigureQueue(ConfigureQueue {
+            namespace,
+            queue,
+            change,
+        })
+    };
+    let ids: Vec<String> = (0..=limits::TICK_ITEMS_MAX)
+        .map(|n| n.to_string())
+        .collect();
+    let creates = ids
+        .chunks(BATCH_ITEMS_MAX)
+        .map(|ids| create_with(ids, 1_000, b""));
+    let setup = [
+        Command::SetLevel(state::model::FEATURE_LEVEL),
+        set(SettingsChange::Settings(state::model::Encoded(settings))),
+        set(SettingsChange::Paused(true)),
+    ];
+    for command in setup.into_iter().chain(creates) {
+        cluster.ask(leader, Request::Write(command)).await.unwrap();
+    }
+    let member = cluster.member(leader);
+    let delete = Request::DeleteQueue {
+        namespace: name("n"),
+        queue: name("q"),
+        with_tasks: true,
+    };
+    let queue = || {
+        member
+            .store
+            .read(|state| state.queue(&name("n"), &name("q"), 0))
+    };
+
+    // The deadline leaves time for one entry at most, and one entry cannot delete all tasks.
+    let deadline = Instant::now() + crate::handlers::writes::ACT_MARGIN;
+    let response = member
+        .above
+        .serve(delete.clone(), Origin::Client, deadline)
+        .await;
+    if let Ok(Response::Outcome(Outcome::Queue(Ok(left)))) = response {
+        assert_eq!(left.0.stats.unwrap().available, 1);
+    }
+    assert_eq!((queue().paused, queue().rules), (true, Some(settings)));
+
+    cluster.ask(leader, delete).await.unwrap();
+    assert_eq!(
+        (queue().paused, queue().rules),
+        (false, Some(Default::default()))
+    );
+    assert_eq!(member.store.read(|state| state.task_rows()), 0);
+}

@@ -1,0 +1,127 @@
+//! Unused queues and namespaces are removed.
+
+use taskstore_api::v1::QueueRules;
+
+use super::*;
+use crate::commands::{ConfigureQueue, Effect, SettingsChange, Write};
+use crate::model::{Encoded, Key, LimitKind};
+use crate::query::Compacted;
+use crate::testing::records::{delete, put, write};
+
+const LEVEL: u32 = 5;
+
+fn world() -> World {
+    let bounds = Limits {
+        queues_max: 2,
+        namespaces_max: 2,
+        ..Limits::default()
+    };
+    World::at_level(LEVEL, bounds)
+}
+
+fn set_settings(world: &mut World, queue: &str, running_max: u32) {
+    let rules = QueueRules {
+        running_max,
+        ..QueueRules::default()
+    };
+    let set = ConfigureQueue {
+        namespace: name("ns"),
+        queue: name(queue),
+        change: SettingsChange::Settings(Encoded(rules)),
+    };
+    assert!(matches!(
+        world.one(Command::ConfigureQueue(set)),
+        Outcome::Queue(Ok(_))
+    ));
+    world.check();
+}
+
+fn write_in(world: &mut World, namespace: &str, effect: Effect) -> Result<u64, Rejection> {
+    let write = Write {
+        namespace: name(namespace),
+        ..write(&format!("w{}", world.index), vec![], vec![effect])
+    };
+    let written = world.send(&write);
+    world.check();
+    written
+        .map(|written| written.revision)
+        .map_err(|refused| refused.rejection)
+}
+
+#[test]
+fn a_queue_is_removed_with_its_last_task_and_its_id_is_reused() {
+    let mut world = world();
+    let full = Rejection::AtLimit {
+        limit: LimitKind::Queues,
+        max: 2,
+    };
+    for queue in ["a", "b"] {
+        world.create(queue, vec![task(queue)])[0]
+            .as_ref()
+            .expect("there is room");
+    }
+    assert_eq!(world.create("c", vec![task("c")]), [Err(full.clone())]);
+    world.act("a", Action::Delete).expect("it is there");
+    world.check();
+    assert_eq!(world.state.queue_stats(&name("ns"), &name("a"), 0), None);
+    for round in 0..5 {
+        let text = format!("c{round}");
+        let created = world.create(&text, vec![task(&text)]);
+        assert!(created[0].is_ok(), "{created:?}");
+        world.act(&text, Action::Delete).expect("it is there");
+        world.check();
+    }
+    // A queue remains as long as it has settings.
+    set_settings(&mut world, "kept", 7);
+    assert_eq!(world.create("c", vec![task("c")]), [Err(full)]);
+    set_settings(&mut world, "kept", 0);
+    assert!(world.create("c", vec![task("c")])[0].is_ok());
+}
+
+#[test]
+fn empty_queues_are_removed_when_the_level_rises() {
+    let mut world = World::at_level(4, Limits::default());
+    for queue in ["a", "b", "c"] {
+        world.create(queue, vec![task(queue)]);
+    }
+    for text in ["a", "c"] {
+        world.act(text, Action::Delete).expect("it is there");
+    }
+    assert_eq!(world.state.tables().counts().queues, 3);
+    world.one(Command::SetLevel(LEVEL));
+    world.check();
+    assert_eq!(world.state.tables().counts().queues, 1);
+    world.create("d", vec![task("d")]);
+    world.check();
+    assert_eq!(world.get("d").map(|task| task.queue), Some(name("d")));
+}
+
+#[test]
+fn evicting_an_empty_namespace_makes_its_watchers_relist() {
+    let mut world = world();
+    let changes = |world: &World, namespace: &str, after: u64| {
+        let page = world
+            .state
+            .changes(&name(namespace), "", after, None, 9, 1 << 20);
+        page.map(|page| page.changes.len())
+    };
+    let followed = write_in(&mut world, "one", put("a", "1")).expect("there is room");
+    write_in(&mut world, "two", put("a", "1")).expect("there is room");
+    let full = Rejection::AtLimit {
+        limit: LimitKind::Namespaces,
+        max: 2,
+    };
+    assert_eq!(write_in(&mut world, "three", put("a", "1")), Err(full));
+    write_in(&mut world, "one", delete("a")).expect("it is there");
+    assert_eq!(changes(&world, "one", followed), Ok(1), "the end is told");
+    write_in(&mut world, "three", put("b", "3")).expect("one was evicted");
+    assert_eq!(changes(&world, "one", followed), Err(Compacted));
+    let key = |text| Key::parse(text).expect("a key");
+    let record = world.state.record(&name("three"), &key("b"));
+    assert_eq!(record.map(|record| record.value), Some("3".into()));
+    assert_eq!(world.state.record(&name("one"), &key("a")), None);
+    // The recreated namespace still reports its old revisions as compacted.
+    write_in(&mut world, "two", delete("a")).expect("it is there");
+    write_in(&mut world, "one", put("c", "1")).expect("one was evicted");
+    assert_eq!(changes(&world, "one", followed), Err(Compacted));
+}
