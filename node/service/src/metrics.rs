@@ -189,7 +189,7 @@ mod tests {
             ("templates/store-alerts.yaml", 10),
             ("dashboards/stores.json", 15),
         ] {
-            let text = std::fs::read_to_string(format!("{chart}/{file}")).expect("it is there");
+            let text = std::fs::read_to_string(format!("{chart}/{file}")).expect("it exists");
             let words = text.split(|letter: char| letter != '_' && !letter.is_ascii_lowercase());
             let used = words.filter(|word| word.starts_with("taskstore_"));
             let used: Vec<&str> = used

@@ -222,8 +222,8 @@ impl Service {
             Ok((request, rest)) => {
                 // After its variant tag, a write contains its command in log encoding. Tag 0 takes one byte, but
                 // postcard also accepts longer encodings of it.
-                let has_short_number = body.first() == Some(&0);
-                let command = (has_short_number && can_append_verbatim(&request))
+                let has_short_tag = body.first() == Some(&0);
+                let command = (has_short_tag && can_append_verbatim(&request))
                     .then(|| body.slice(1..body.len() - rest.len()));
                 self.serve_encoded(request, command, Origin::Peer, deadline)
                     .await

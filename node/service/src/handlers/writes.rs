@@ -121,8 +121,8 @@ impl Service {
         })
     }
 
-    /// Deletes a queue: its tasks first, in several entries if there are many, and then its settings. If the deletion is
-    /// interrupted, the queue stays paused and limited, and is returned with the tasks that are left.
+    /// Deletes a queue: first its tasks, in several entries if there are many, and then its settings. If this is
+    /// interrupted, the queue stays paused and limited, and is returned with its remaining tasks.
     pub(crate) async fn delete_queue(
         &self,
         (namespace, queue): (&Name, &Name),

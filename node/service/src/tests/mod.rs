@@ -680,7 +680,7 @@ async fn waiting_for_a_deleted_task_returns_immediately() {
         action: Action::Delete,
     });
     cluster.ask(leader, Request::Write(delete)).await.unwrap();
-    let waits = &cluster.member(leader).above.waits;
+    let waits = &cluster.member(leader).above.long_polls;
     let ended = waits.finished(&seen, Instant::now() + SOON);
     let ended = tokio::time::timeout(SOON / 2, ended).await;
     ended.expect("not only when its time is over").unwrap();

@@ -93,7 +93,7 @@ impl State {
     }
 
     /// From feature level 2 on, every command gets its own revision, as do the timers that run first, so that two
-    /// changes in one entry can be told apart. At level 1 they share the entry's revision.
+    /// changes in one entry are distinguishable. At level 1 they share the entry's revision.
     fn next_revision(&mut self, entry: LogPosition) {
         let meta = &mut self.tables.meta;
         meta.revision = match meta.feature_level {

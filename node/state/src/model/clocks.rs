@@ -3,7 +3,7 @@
 //! | Clock | Advances | Used for |
 //! |---|---|---|
 //! | lease time | while there is a leader | leases, timeouts |
-//! | wall time | with the system clock of the leader, from feature level 2 on also backwards | `not_before`, expiration, ages |
+//! | wall time | with the leader's clock; from level 2 on also backwards | `not_before`, expiration, ages |
 //! | delay time | with wall time, but never backwards | backoff, rate limits, TTLs |
 
 use serde::{Deserialize, Serialize};

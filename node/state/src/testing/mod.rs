@@ -22,11 +22,11 @@ pub mod golden;
 pub mod records;
 
 pub fn name(text: &str) -> Name {
-    Name::parse(text).expect("tests use good names")
+    Name::parse(text).expect("tests use valid names")
 }
 
 pub fn id(text: &str) -> TaskId {
-    TaskId::parse(text).expect("tests use good ids")
+    TaskId::parse(text).expect("tests use valid ids")
 }
 
 pub fn task(text: &str) -> NewTask {
@@ -277,7 +277,7 @@ impl World {
     pub fn message(&self, text: &str) -> v1::Task {
         self.state
             .get(&name("ns"), &id(text))
-            .expect("it is there")
+            .expect("it exists")
             .task
     }
 

@@ -10,10 +10,10 @@ use crate::commands::{
 use crate::model::{Key, KeyRange, Limits, Name, Token, WriteRejection};
 use crate::query::{Compacted, Record, RecordChanges};
 
-pub type Answer = Result<WriteResult, WriteRejection>;
+pub type TransactionResult = Result<WriteResult, WriteRejection>;
 
 pub fn key(text: &str) -> Key {
-    Key::parse(text).expect("tests use good keys")
+    Key::parse(text).expect("tests use valid keys")
 }
 
 pub fn put(text: &str, value: &str) -> Effect {
@@ -88,22 +88,22 @@ impl World {
         world
     }
 
-    pub fn send(&mut self, write: &Write) -> Answer {
+    pub fn send(&mut self, write: &Write) -> TransactionResult {
         match self.one(Command::Write(write.clone())) {
-            Outcome::Written(answer) => answer,
+            Outcome::Written(result) => result,
             other => panic!("{other:?}"),
         }
     }
 
     /// Sends a transaction with a fresh request id.
-    pub fn write(&mut self, conditions: Vec<Condition>, effects: Vec<Effect>) -> Answer {
+    pub fn write(&mut self, conditions: Vec<Condition>, effects: Vec<Effect>) -> TransactionResult {
         let request_id = format!("w{}", self.index);
         self.send(&write(&request_id, conditions, effects))
     }
 
     /// Asserts that the transaction is applied, and returns its revision.
     pub fn done(&mut self, effects: Vec<Effect>) -> u64 {
-        let written = self.write(Vec::new(), effects).expect("not refused");
+        let written = self.write(Vec::new(), effects).expect("accepted");
         assert!(written.done, "{written:?}");
         written.revision
     }

@@ -17,7 +17,7 @@ fn cancelling_a_task_rejects_its_extends_and_settles() {
     let (mut world, token) = running();
     let task_state = world.act("a", Action::Cancel).expect("cancelled");
     assert_eq!(task_state.state, TaskState::Cancelled);
-    assert_eq!(world.act("a", Action::Cancel), Ok(task_state), "sent again");
+    assert_eq!(world.act("a", Action::Cancel), Ok(task_state), "retried");
     let lost = Rejection::LeaseLost { id: id("a") };
     assert_eq!(world.extend("a", token, 0), Err(lost.clone()));
     for action in [complete(), fail(), SettleAction::Release] {

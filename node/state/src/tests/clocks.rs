@@ -34,7 +34,7 @@ fn leases_expire_by_lease_time_not_wall_time() {
         world.settle("a", token, complete()).is_err(),
         "the entry itself lets it run out first"
     );
-    let view = world.get("a").expect("it is there");
+    let view = world.get("a").expect("it exists");
     assert_eq!(
         (view.state, view.abandonments, view.attempts),
         (TaskState::Available, 1, 0)

@@ -467,7 +467,7 @@ fn level_3(golden: &mut Golden) {
     let rules = SettingsRow {
         queue: QueueId(1),
         paused: true,
-        rules,
+        settings: rules,
         ..SettingsRow::default()
     };
     golden.line("3/rules", rules);

@@ -61,14 +61,14 @@ fn a_queue_is_removed_with_its_last_task_and_its_id_is_reused() {
             .expect("there is room");
     }
     assert_eq!(world.create("c", vec![task("c")]), [Err(full.clone())]);
-    world.act("a", Action::Delete).expect("it is there");
+    world.act("a", Action::Delete).expect("it exists");
     world.check();
     assert_eq!(world.state.queue_stats(&name("ns"), &name("a"), 0), None);
     for round in 0..5 {
         let text = format!("c{round}");
         let created = world.create(&text, vec![task(&text)]);
         assert!(created[0].is_ok(), "{created:?}");
-        world.act(&text, Action::Delete).expect("it is there");
+        world.act(&text, Action::Delete).expect("it exists");
         world.check();
     }
     // A queue remains as long as it has settings.
@@ -85,7 +85,7 @@ fn empty_queues_are_removed_when_the_level_rises() {
         world.create(queue, vec![task(queue)]);
     }
     for text in ["a", "c"] {
-        world.act(text, Action::Delete).expect("it is there");
+        world.act(text, Action::Delete).expect("it exists");
     }
     assert_eq!(world.state.tables().counts().queues, 3);
     world.one(Command::SetLevel(LEVEL));
@@ -112,7 +112,7 @@ fn evicting_an_empty_namespace_makes_its_watchers_relist() {
         max: 2,
     };
     assert_eq!(write_in(&mut world, "three", put("a", "1")), Err(full));
-    write_in(&mut world, "one", delete("a")).expect("it is there");
+    write_in(&mut world, "one", delete("a")).expect("it exists");
     assert_eq!(changes(&world, "one", followed), Ok(1), "the end is told");
     write_in(&mut world, "three", put("b", "3")).expect("one was evicted");
     assert_eq!(changes(&world, "one", followed), Err(Compacted));
@@ -121,7 +121,7 @@ fn evicting_an_empty_namespace_makes_its_watchers_relist() {
     assert_eq!(record.map(|record| record.value), Some("3".into()));
     assert_eq!(world.state.record(&name("one"), &key("a")), None);
     // The recreated namespace still reports its old revisions as compacted.
-    write_in(&mut world, "two", delete("a")).expect("it is there");
+    write_in(&mut world, "two", delete("a")).expect("it exists");
     write_in(&mut world, "one", put("c", "1")).expect("one was evicted");
     assert_eq!(changes(&world, "one", followed), Err(Compacted));
 }

@@ -197,7 +197,7 @@ fn a_late_result_is_accepted_until_the_task_is_claimed_again() {
         assert_eq!(state(&world, "a"), Some(TaskState::Retryable));
         let settled = world.settle("a", first, action.clone()).expect("in time");
         assert_eq!(state(&world, "a"), Some(settled.state));
-        assert_eq!(world.settle("a", first, action), Ok(settled), "sent again");
+        assert_eq!(world.settle("a", first, action), Ok(settled), "retried");
         world.check();
     }
     let mut world = world();

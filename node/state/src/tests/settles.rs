@@ -183,7 +183,7 @@ fn a_release_costs_no_attempt_and_no_abandonment() {
     world
         .settle("a", token, SettleAction::Release)
         .expect("released");
-    let view = world.get("a").expect("it is there");
+    let view = world.get("a").expect("it exists");
     assert_eq!((view.attempts, view.abandonments), (0, 0));
 }
 

@@ -1,4 +1,5 @@
-//! The stored form of a task's state. A state has several phases, because feature levels record different facts about it.
+//! The stored form of a task's state. A state has several phases, because feature levels store different data
+//! for it.
 
 use std::sync::Arc;
 

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn is_full(answer: Answer, place: u32, what: &str) -> bool {
+fn is_full(answer: TransactionResult, place: u32, what: &str) -> bool {
     match answer {
         Err(WriteRejection {
             at: Some(WritePart::Effect(at)),
@@ -102,7 +102,7 @@ fn the_last_eighth_of_recent_writes_is_reserved_for_cleanup() {
         writes_bytes_max: 8 * limits::WRITE_ROW_BYTES,
         ..Limits::default()
     });
-    let is_over = |answer: Answer| {
+    let is_over = |answer: TransactionResult| {
         matches!(
             answer,
             Err(WriteRejection {

@@ -13,7 +13,7 @@ fn a_leased_record_changes_only_under_its_lease() {
         ("one", first, 10_000)
     );
     for effect in [put("a", "2"), delete("a"), acquire("a", "one", false)] {
-        let written = world.write(vec![], vec![effect]).expect("not refused");
+        let written = world.write(vec![], vec![effect]).expect("accepted");
         assert_eq!(
             (written.done, &written.found[..]),
             (false, &[record.clone()][..])

@@ -31,7 +31,7 @@ impl World {
     }
 }
 
-fn refusal(at: WritePart, rejection: Rejection) -> Answer {
+fn refusal(at: WritePart, rejection: Rejection) -> TransactionResult {
     Err(WriteRejection {
         at: Some(at),
         rejection,

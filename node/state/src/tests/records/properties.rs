@@ -259,7 +259,7 @@ fn compare(
     let removed = model.now.removed.iter();
     changes.extend(removed.map(|(key, revision)| (*revision, key.as_str(), true)));
     changes.sort_unstable();
-    let told = world.changes("", 0).expect("all tombstones are there");
+    let told = world.changes("", 0).expect("not compacted");
     let told = told
         .iter()
         .map(|one| (one.record.revision, one.record.key.as_str(), one.removed));

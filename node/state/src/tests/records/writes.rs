@@ -12,7 +12,7 @@ fn a_write_puts_adds_and_deletes_together() {
             vec![is_at("c", 0)],
             vec![put("a", "new"), delete("b"), add("c", 3), add("d", -4)],
         )
-        .expect("not refused");
+        .expect("accepted");
     assert!(written.done);
     assert_eq!(written.added, [3, -4]);
     assert_eq!(world.value("a").as_deref(), Some("new"));
@@ -55,7 +55,7 @@ fn a_blocked_write_reports_the_blocking_records_and_changes_nothing() {
     });
     let conditions = vec![is_at("a", 0), is_at("gone", 7)];
     let written = world.write(conditions, vec![put("b", "2"), capped.clone()]);
-    let written = written.expect("not refused");
+    let written = written.expect("accepted");
     let found: Vec<&str> = written.found.iter().map(|one| one.key.as_str()).collect();
     assert_eq!((written.done, found), (false, vec!["a", "n"]));
     assert_eq!(world.record("b"), None);
