@@ -7,7 +7,10 @@ use crate::query::Selection;
 
 fn running() -> (World, Token) {
     let mut world = World::at_level_2(Limits::default());
-    world.create("q", vec![task("a")]).remove(0).expect("room");
+    world
+        .create("q", vec![task("a")])
+        .remove(0)
+        .expect("within the limits");
     let token = world.claim(claim_of(&["q"], "c", 1)).remove(0).token;
     (world, token)
 }
@@ -111,7 +114,10 @@ fn bulk_retry_filters_by_time_and_is_limited_per_entry() {
             kind,
             ..task(&text)
         };
-        world.create("q", vec![new]).remove(0).expect("room");
+        world
+            .create("q", vec![new])
+            .remove(0)
+            .expect("within the limits");
         let token = world.claim(claim_of(&["q"], &text, 1)).remove(0).token;
         let action = if n == 4 { complete() } else { discard() };
         world.settle(&text, token, action).expect("settled");
@@ -155,7 +161,10 @@ fn bulk_retry_filters_by_time_and_is_limited_per_entry() {
 #[test]
 fn a_task_is_leased_once_in_an_entry() {
     let mut world = World::at_level_2(Limits::default());
-    world.create("q", vec![task("a")]).remove(0).expect("room");
+    world
+        .create("q", vec![task("a")])
+        .remove(0)
+        .expect("within the limits");
     let claim = |claim_id| Command::Claim(claim_of(&["q"], claim_id, 1));
     let act = |action| {
         Command::Act(TaskAction {

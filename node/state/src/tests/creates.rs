@@ -128,7 +128,7 @@ fn a_full_store_rejects_creates_but_still_settles() {
     world
         .create("q", vec![task("a")])
         .remove(0)
-        .expect("the payload's room is free again");
+        .expect("the payload's space was freed");
     world.check();
 }
 
@@ -147,7 +147,7 @@ fn finished_tasks_are_evicted_for_new_ones() {
         for n in 0..100 {
             let (queue, id) = (["q", "r"][n % 2], format!("t-{n}"));
             let created = world.create(queue, vec![task(&id)]).remove(0);
-            created.expect("older ones that are done have made room");
+            created.expect("older finished tasks were evicted");
             let token = world.claim(claim_of(&[queue], &id, 1)).remove(0).token;
             world.settle(&id, token, complete()).expect("settled");
             // A worker that lost its response retries within a minute, and must find the result.
@@ -183,7 +183,7 @@ fn tasks_queues_and_results_are_limited() {
         world
             .create("q", vec![task("a")])
             .remove(0)
-            .expect("room for one");
+            .expect("within the limits");
     }
     assert!(matches!(
         rows.create("q", vec![task("b")])[..],
@@ -222,7 +222,7 @@ fn creates_planned_together_share_their_new_queue() {
             ignores_options: false,
             other_effects: &OtherEffects::default(),
         };
-        create.check(&world.state).expect("there is room")
+        create.check(&world.state).expect("within the limits")
     };
     let plans = [plan("a"), plan("b")];
     assert_eq!(world.state.hash(), hash, "a check changes nothing");

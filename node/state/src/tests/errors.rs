@@ -18,7 +18,7 @@ fn create(world: &mut World, text: &str) {
         ..task(text)
     };
     let created = world.create("q", vec![patient]).remove(0);
-    created.expect("there is room");
+    created.expect("within the limits");
 }
 
 fn failure(error: &str) -> SettleAction {

@@ -168,7 +168,9 @@ fn every_one_of_many_tasks_is_found_by_its_id_in_its_namespace() {
                 Outcome::Created(created) => created,
                 other => panic!("{other:?}"),
             };
-            let existed = created.into_iter().map(|one| one.expect("room").existed);
+            let existed = created
+                .into_iter()
+                .map(|one| one.expect("within the limits").existed);
             assert!(existed.eq(vec![namespace == "ns"; 1_000]));
         }
     }

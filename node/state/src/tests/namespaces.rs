@@ -58,7 +58,7 @@ fn a_queue_is_removed_with_its_last_task_and_its_id_is_reused() {
     for queue in ["a", "b"] {
         world.create(queue, vec![task(queue)])[0]
             .as_ref()
-            .expect("there is room");
+            .expect("within the limits");
     }
     assert_eq!(world.create("c", vec![task("c")]), [Err(full.clone())]);
     world.act("a", Action::Delete).expect("it exists");
@@ -105,15 +105,19 @@ fn evicting_an_empty_namespace_makes_its_watchers_relist() {
             .changes(&name(namespace), "", after, None, 9, 1 << 20);
         page.map(|page| page.changes.len())
     };
-    let followed = write_in(&mut world, "one", put("a", "1")).expect("there is room");
-    write_in(&mut world, "two", put("a", "1")).expect("there is room");
+    let followed = write_in(&mut world, "one", put("a", "1")).expect("within the limits");
+    write_in(&mut world, "two", put("a", "1")).expect("within the limits");
     let full = Rejection::AtLimit {
         limit: LimitKind::Namespaces,
         max: 2,
     };
     assert_eq!(write_in(&mut world, "three", put("a", "1")), Err(full));
     write_in(&mut world, "one", delete("a")).expect("it exists");
-    assert_eq!(changes(&world, "one", followed), Ok(1), "the end is told");
+    assert_eq!(
+        changes(&world, "one", followed),
+        Ok(1),
+        "the deletion is reported"
+    );
     write_in(&mut world, "three", put("b", "3")).expect("one was evicted");
     assert_eq!(changes(&world, "one", followed), Err(Compacted));
     let key = |text| Key::parse(text).expect("a key");

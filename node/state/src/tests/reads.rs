@@ -121,7 +121,7 @@ fn a_page_respects_the_response_size_limit() {
             break;
         }
     }
-    assert_eq!(seen, 90, "the next page goes on where this one ended");
+    assert_eq!(seen, 90, "the next page starts where this one ended");
 }
 
 #[test]

@@ -18,7 +18,7 @@ fn claim(world: &mut World, text: &str) -> Token {
 
 fn create(world: &mut World, text: &str) {
     let created = world.create("q", vec![task(text)]).remove(0);
-    created.expect("there is room");
+    created.expect("within the limits");
 }
 
 fn give_up(world: &mut World, text: &str) {
@@ -63,7 +63,7 @@ fn payloads_of_discarded_tasks_are_evicted_oldest_first() {
     assert_eq!(world.state.payload_bytes(), 9);
     assert_eq!(world.state.unfinished_payload_bytes(), 0);
     create(&mut world, "x");
-    assert_eq!(world.payloads.len(), 3, "there was room without that");
+    assert_eq!(world.payloads.len(), 3, "no eviction was needed");
     create(&mut world, "abc");
     assert_eq!(
         world.act("four", Action::Run),

@@ -163,7 +163,10 @@ fn errors_of_tasks_that_stay_cannot_fill_the_store() {
     });
     let mut kept = Vec::new();
     for id in ["a", "b"] {
-        world.create("q", vec![task(id)]).remove(0).expect("room");
+        world
+            .create("q", vec![task(id)])
+            .remove(0)
+            .expect("within the limits");
         let token = world.claim(claim_of(&["q"], id, 1)).remove(0).token;
         let action = SettleAction::Fail {
             error: "ä".repeat(2_100),
