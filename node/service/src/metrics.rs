@@ -1,5 +1,5 @@
-//! All metrics of a member. Label values are bounded: operations, reasons of the error table, task states, and the
-//! names of a few queues (`queues.rs`), but never an id.
+//! A member's Prometheus metrics. Label cardinality is bounded: labels are operations, error reasons, task states and a
+//! limited number of queue names, never ids.
 
 mod queues;
 
@@ -18,7 +18,6 @@ use self::queues::Queues;
 
 pub type Gauge = AnyGauge<u64, AtomicU64>;
 
-/// The labels of a series, by their names.
 type Labels<const N: usize, V = &'static str> = [(&'static str, V); N];
 
 fn latency() -> Histogram {
@@ -28,7 +27,7 @@ fn latency() -> Histogram {
 
 macro_rules! gauges {
     ($($(#[$doc:meta])* $field:ident: $name:literal, $help:literal;)*) => {
-        /// Gauges that other modules set, either on each change or when a scrape reads them.
+        /// Gauges that other modules set, either on change or at scrape time.
         #[derive(Debug, Default)]
         pub struct Gauges {
             $(pub $field: Gauge,)*
@@ -43,31 +42,31 @@ macro_rules! gauges {
 }
 
 gauges! {
-    queues: "queues", "Queues of the store";
-    oldest_available: "oldest_available_seconds", "Age of the oldest task that waits for a worker, in any queue";
-    payload_bytes: "payload_bytes", "Payload bytes of tasks that are not finished, on the disk and on their way to it";
-    records: "records", "Records of the store";
-    record_bytes: "record_bytes", "Bytes of the keys and values of all records";
-    waiters: "waiters", "Requests that wait on this member, claims included";
-    proposals_waiting: "proposals_waiting", "Commands waiting for the next entry";
-    forwards: "forwards_in_flight", "Requests of clients that this member has forwarded to the leader";
-    connections: "connections", "Open connections of clients";
-    ready: "ready", "1 once this member has caught up since its start";
+    queues: "queues", "Number of queues";
+    oldest_available: "oldest_available_seconds", "Age of the oldest available task in any queue";
+    payload_bytes: "payload_bytes", "Payload bytes of unfinished tasks, on disk or buffered";
+    records: "records", "Number of key-value records";
+    record_bytes: "record_bytes", "Total size of record keys and values";
+    waiters: "waiters", "Long polls waiting on this member, including claims";
+    proposals_waiting: "proposals_waiting", "Commands queued for the next Raft entry";
+    forwards: "forwards_in_flight", "In-flight client requests forwarded to the leader";
+    connections: "connections", "Open client connections";
+    ready: "ready", "1 once this member has caught up after starting";
     term: "raft_term", "Raft term";
     leader: "raft_leader_id", "Member id of the leader, 0 when none is known";
-    leads: "raft_leads", "1 while this member leads";
+    leads: "raft_leads", "1 if this member is the leader";
     last_log_index: "raft_last_log_index", "Index of the last entry in the log";
     committed_index: "raft_committed_index", "Index of the last committed entry";
     applied_index: "raft_applied_index", "Index of the last applied entry";
     snapshot_index: "raft_snapshot_index", "Index of the newest snapshot";
-    log_bytes: "log_bytes", "Bytes of the log on disk, reserved segments included";
-    log_live_bytes: "log_live_bytes", "Bytes of the log since the last purge";
-    log_shipped_index: "log_shipped_index", "Index of the last entry that this member has shipped to a bucket; 0 while it ships none";
-    log_unshipped_ms: "log_unshipped_milliseconds", "Time whose writes a disaster would lose now, by the store's clock, while this member ships its log; all time until the bucket has answered";
-    resident_bytes: "resident_bytes", "Memory of the process";
+    log_bytes: "log_bytes", "Size of the log on disk, including preallocated segments";
+    log_live_bytes: "log_live_bytes", "Size of the log entries that have not been purged";
+    log_shipped_index: "log_shipped_index", "Index of the last entry shipped to the bucket; 0 if this member is not shipping";
+    log_unshipped_ms: "log_unshipped_milliseconds", "Log shipping lag (the current RPO) by the store's clock; until the bucket responds, the whole log counts as unshipped";
+    resident_bytes: "resident_bytes", "Resident memory of the process";
     disk_high_water: "disk_high_water", "1 while this member's disk is nearly full";
-    clock_step_refused_ms: "clock_step_refused_milliseconds", "How far the system clock has jumped ahead of the time that this member uses";
-    feature_level: "feature_level", "Feature level that the cluster runs at";
+    clock_jump_ignored_ms: "clock_step_refused_milliseconds", "Size of the forward jump of the system clock that this member is ignoring";
+    feature_level: "feature_level", "Active feature level of the cluster";
 }
 
 macro_rules! metrics {
@@ -98,23 +97,23 @@ macro_rules! metrics {
 }
 
 metrics! {
-    requests: Family<Labels<2>, Counter> = Family::default(), "requests", "Requests answered, by operation and code";
-    request_seconds: Family<Labels<1>, Histogram, fn() -> Histogram> = Family::new_with_constructor(latency), "request_seconds", "Time from a request to its answer, waits of claims included";
-    admin_requests: Family<Labels<1, String>, Counter> = Family::default(), "admin_requests", "Requests of the operator, by method of the admin service";
-    tasks: Family<Labels<1>, Gauge> = Family::default(), "tasks", "Tasks by state, finished rows included";
-    pub entry_commands: Histogram = Histogram::new(exponential_buckets(1.0, 2.0, 11)), "entry_commands", "Commands in one Raft entry";
-    pub commit_seconds: Histogram = latency(), "commit_seconds", "Time from a proposal to its outcome";
-    pub log_flush_seconds: Histogram = latency(), "log_flush_seconds", "One write and fdatasync of the log";
-    pub log_torn_frames: Counter = Counter::default(), "log_torn_frames", "Unacknowledged last frames cut at start, after a power cut";
-    pub snapshots: Counter = Counter::default(), "snapshots", "Snapshots cut";
-    pub heartbeats_missed: Counter = Counter::default(), "heartbeats_missed", "Heartbeats that came late or not at all from a leader that stayed the leader";
-    pub connections_refused: Counter = Counter::default(), "connections_refused", "Connections of clients closed before their first request";
+    requests: Family<Labels<2>, Counter> = Family::default(), "requests", "Completed requests by operation and code";
+    request_seconds: Family<Labels<1>, Histogram, fn() -> Histogram> = Family::new_with_constructor(latency), "request_seconds", "Request latency, including long polling";
+    admin_requests: Family<Labels<1, String>, Counter> = Family::default(), "admin_requests", "Admin API requests by method";
+    tasks: Family<Labels<1>, Gauge> = Family::default(), "tasks", "Tasks by state, including retained finished tasks";
+    pub entry_commands: Histogram = Histogram::new(exponential_buckets(1.0, 2.0, 11)), "entry_commands", "Commands per Raft entry";
+    pub commit_seconds: Histogram = latency(), "commit_seconds", "Latency from proposal to apply";
+    pub log_flush_seconds: Histogram = latency(), "log_flush_seconds", "Latency of one log write and fdatasync";
+    pub log_torn_frames: Counter = Counter::default(), "log_torn_frames", "Torn, unacknowledged log frames truncated at startup";
+    pub snapshots: Counter = Counter::default(), "snapshots", "Snapshots taken";
+    pub heartbeats_missed: Counter = Counter::default(), "heartbeats_missed", "Late or missed heartbeats from a leader that remained the leader";
+    pub connections_refused: Counter = Counter::default(), "connections_refused", "Client connections closed before their first request";
 }
 
 impl Metrics {
-    /// Counts a request of a client. `operation` must be the name of one, and `code` is `OK` or a reason of the error
-    /// table, so that the labels stay bounded.
-    pub fn answered(&self, operation: &'static str, code: &'static str, took: Duration) {
+    /// Records a client request. To bound cardinality, `operation` must be a known operation, and `code` must be `OK`
+    /// or an error reason.
+    pub fn record_request(&self, operation: &'static str, code: &'static str, took: Duration) {
         self.requests
             .get_or_create(&[("operation", operation), ("code", code)])
             .inc();
@@ -123,30 +122,28 @@ impl Metrics {
             .observe(took.as_secs_f64());
     }
 
-    /// Counts a request of the operator. `method` must be a method of the admin service, so that the label
-    /// stays bounded.
-    pub fn administered(&self, method: String) {
+    /// Records an admin request. To bound cardinality, `method` must be a method of the admin service.
+    pub fn record_admin_request(&self, method: String) {
         self.admin_requests
             .get_or_create(&[("method", method)])
             .inc();
     }
 
-    /// Sets the number of tasks in a state. `state` is a state of tasks in lower case.
+    /// `state` is a task state in lower case.
     pub fn set_tasks(&self, state: &'static str, tasks: u64) {
         self.tasks.get_or_create(&[("state", state)]).set(tasks);
     }
 
-    /// Sets the queues that have metrics of their own. Only the leader names any: all members have the same
-    /// queues, and sums over members would count each of them several times.
+    /// Sets the queues that have their own series. Only the leader reports any, so that sums over members do not count
+    /// a queue several times.
     pub fn set_queues(&self, queues: Vec<ListedQueue>) {
         self.queues.set(queues);
     }
 
-    /// Returns all metrics in the text format of OpenMetrics.
+    /// Encodes all metrics in the OpenMetrics text format.
     pub fn text(&self) -> String {
         let mut out = String::new();
-        text::encode(&mut out, &self.registry)
-            .expect("a String takes everything that is written to it");
+        text::encode(&mut out, &self.registry).expect("writing to a String cannot fail");
         out
     }
 }
@@ -156,10 +153,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_text_names_operations_codes_and_states() {
+    fn exposition_has_operation_code_and_state_labels() {
         let metrics = Metrics::default();
-        metrics.answered("create", "OK", Duration::from_millis(3));
-        metrics.answered("create", "QUOTA", Duration::from_millis(3));
+        metrics.record_request("create", "OK", Duration::from_millis(3));
+        metrics.record_request("create", "QUOTA", Duration::from_millis(3));
         metrics.set_tasks("available", 7);
         metrics.gauges.applied_index.set(41);
         metrics.entry_commands.observe(12.0);
@@ -179,34 +176,30 @@ mod tests {
         }
     }
 
-    /// An alert or a chart of a metric that no member has would stay empty for ever.
+    /// An alert or panel on a metric that is not exported would silently stay empty.
     #[test]
-    fn the_charts_alerts_and_dashboard_ask_for_what_is_told() {
+    fn alerts_and_dashboard_use_only_exported_metrics() {
         let metrics = Metrics::default();
-        metrics.answered("create", "OK", Duration::from_millis(3));
+        metrics.record_request("create", "OK", Duration::from_millis(3));
         metrics.set_tasks("available", 7);
         metrics.set_queues(vec![ListedQueue::default()]);
-        let told = metrics.text();
+        let exported = metrics.text();
         let chart = concat!(env!("CARGO_MANIFEST_DIR"), "/../../charts/taskstore");
-        for (file, least) in [
+        for (file, min) in [
             ("templates/store-alerts.yaml", 10),
             ("dashboards/stores.json", 15),
         ] {
-            let text = std::fs::read_to_string(format!("{chart}/{file}")).expect("it is there");
+            let text = std::fs::read_to_string(format!("{chart}/{file}")).expect("it exists");
             let words = text.split(|letter: char| letter != '_' && !letter.is_ascii_lowercase());
-            let asked = words.filter(|word| word.starts_with("taskstore_"));
-            let asked: Vec<&str> = asked
+            let used = words.filter(|word| word.starts_with("taskstore_"));
+            let used: Vec<&str> = used
                 .filter(|word| *word != "taskstore_dev_cluster")
                 .collect();
-            assert!(
-                asked.len() >= least,
-                "{file} asks for {} metrics",
-                asked.len()
-            );
-            for name in asked {
+            assert!(used.len() >= min, "{file} asks for {} metrics", used.len());
+            for name in used {
                 let family = name.trim_end_matches("_total").trim_end_matches("_bucket");
                 assert!(
-                    told.contains(&format!("# TYPE {family} ")),
+                    exported.contains(&format!("# TYPE {family} ")),
                     "{name} in {file}"
                 );
             }

@@ -1,4 +1,4 @@
-//! Metrics of single queues: as many as `QUEUES_MEASURED_MAX`, so that the number of series is bounded.
+//! Per-queue metrics, for at most `QUEUES_MEASURED_MAX` queues to bound cardinality.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -20,7 +20,7 @@ impl Queues {
     }
 }
 
-/// Returns the labels that name a queue. Prometheus already uses `namespace` for that of the pod.
+/// The labels of a queue. Prometheus already uses `namespace` for the pod's namespace.
 fn named(view: &ListedQueue) -> [(&str, &str); 2] {
     [
         ("queue_namespace", view.namespace.as_str()),
@@ -60,7 +60,7 @@ impl Collector for Queues {
         if queues.is_empty() {
             return Ok(());
         }
-        let help = "Unfinished tasks of a queue by state; the leader has this";
+        let help = "Unfinished tasks of a queue by state; leader only";
         let mut tasks = encoder.encode_descriptor("queue_tasks", help, None, MetricType::Gauge)?;
         for view in queues.iter() {
             let [namespace, queue] = named(view);
@@ -84,7 +84,7 @@ impl Collector for Queues {
                 }
             }
         }
-        let help = "What happened to the tasks of a queue; the leader has this";
+        let help = "Task lifecycle events of a queue; leader only";
         let mut events =
             encoder.encode_descriptor("queue_events", help, None, MetricType::Counter)?;
         for view in queues.iter() {

@@ -1,4 +1,4 @@
-//! Writes of records, in few words.
+//! Shorthands for records and transactions in tests.
 
 use bytes::Bytes;
 
@@ -10,10 +10,10 @@ use crate::commands::{
 use crate::model::{Key, KeyRange, Limits, Name, Token, WriteRejection};
 use crate::query::{Compacted, Record, RecordChanges};
 
-pub type Answer = Result<WriteResult, WriteRejection>;
+pub type TransactionResult = Result<WriteResult, WriteRejection>;
 
 pub fn key(text: &str) -> Key {
-    Key::parse(text).expect("tests use good keys")
+    Key::parse(text).expect("tests use valid keys")
 }
 
 pub fn put(text: &str, value: &str) -> Effect {
@@ -77,7 +77,7 @@ pub fn write(request_id: &str, conditions: Vec<Condition>, effects: Vec<Effect>)
 }
 
 impl World {
-    /// At the feature level at which records start.
+    /// A world at the first feature level that has records.
     pub fn of_records() -> World {
         World::of_records_with(Limits::default())
     }
@@ -88,22 +88,22 @@ impl World {
         world
     }
 
-    pub fn send(&mut self, write: &Write) -> Answer {
+    pub fn send(&mut self, write: &Write) -> TransactionResult {
         match self.one(Command::Write(write.clone())) {
-            Outcome::Written(answer) => answer,
+            Outcome::Written(result) => result,
             other => panic!("{other:?}"),
         }
     }
 
-    /// With a request id of its own.
-    pub fn write(&mut self, conditions: Vec<Condition>, effects: Vec<Effect>) -> Answer {
+    /// Sends a transaction with a fresh request id.
+    pub fn write(&mut self, conditions: Vec<Condition>, effects: Vec<Effect>) -> TransactionResult {
         let request_id = format!("w{}", self.index);
         self.send(&write(&request_id, conditions, effects))
     }
 
-    /// Returns the revision of a write that is done.
+    /// Asserts that the transaction is applied, and returns its revision.
     pub fn done(&mut self, effects: Vec<Effect>) -> u64 {
-        let written = self.write(Vec::new(), effects).expect("not refused");
+        let written = self.write(Vec::new(), effects).expect("accepted");
         assert!(written.done, "{written:?}");
         written.revision
     }
@@ -119,7 +119,7 @@ impl World {
 }
 
 impl State {
-    /// What changed of the keys with a prefix.
+    /// The changes to keys with a prefix.
     pub fn changes(
         &self,
         namespace: &Name,
@@ -130,7 +130,7 @@ impl State {
         bytes_max: usize,
     ) -> Result<RecordChanges, Compacted> {
         let wanted = [KeyRange::prefix(prefix)];
-        let place = (after_revision, after_key);
-        self.changes_of(namespace, &wanted, place, changes_max, bytes_max)
+        let cursor = (after_revision, after_key);
+        self.changes_of(namespace, &wanted, cursor, changes_max, bytes_max)
     }
 }

@@ -1,4 +1,4 @@
-//! Reads rules as users have written them. Each error names the field at fault and what it must be.
+//! Validates and parses access rules. Each error names the invalid field and its constraint.
 
 use taskstore_api::v1;
 
@@ -10,10 +10,6 @@ use crate::model::id::{Key, Malformed, Name};
 use limits::{ACCESS_ENTRIES_MAX, ACCESS_RULES_MAX, ISSUER_KEYS_BYTES_MAX};
 
 type Parsed<T> = Result<T, Malformed>;
-
-fn invalid<T>(field: &str, bound: impl std::fmt::Display) -> Parsed<T> {
-    Err(Malformed(format!("{field} {bound}")))
-}
 
 pub fn parse_access(access: &v1::Access) -> Parsed<AccessRow> {
     if access.rules.len() > ACCESS_RULES_MAX {
@@ -29,7 +25,7 @@ pub fn parse_access(access: &v1::Access) -> Parsed<AccessRow> {
         .as_ref()
         .is_some_and(|issuer| issuer.keys.len() > ISSUER_KEYS_BYTES_MAX)
     {
-        let bound = format!("must have at most {ISSUER_KEYS_BYTES_MAX} bytes");
+        let bound = format!("must be at most {ISSUER_KEYS_BYTES_MAX} bytes");
         return invalid("issuer.keys", bound);
     }
     Ok(AccessRow {
@@ -50,7 +46,7 @@ fn parse_rule(at: &str, rule: &v1::AccessRule) -> Parsed<AccessRule> {
         }
     }
     let namespaces = parse_each(at, "namespaces", &rule.namespaces, |text| Name::parse(text))?;
-    let default = || vec![Name::parse("default").expect("a good name")];
+    let default = || vec![Name::parse("default").expect("a valid name")];
     Ok(AccessRule {
         to: parse_each(at, "to", &rule.to, caller)?,
         may: parse_each(at, "may", &rule.may, |word| {
@@ -112,12 +108,12 @@ fn caller(caller: &v1::AccessCaller) -> Parsed<Caller> {
     let given = [service_account, token, certificate];
     if given.into_iter().filter(|name| !name.is_empty()).count() != 1 {
         return Err(Malformed(
-            "must have one of serviceAccount, token and certificate".into(),
+            "must have exactly one of serviceAccount, token and certificate".into(),
         ));
     }
     if service_account.is_empty() != namespace.is_empty() {
         return Err(Malformed(
-            "must have a namespace for a serviceAccount, and for nothing else".into(),
+            "must have a namespace if and only if it has a serviceAccount".into(),
         ));
     }
     Ok(if !service_account.is_empty() {
@@ -132,12 +128,16 @@ fn caller(caller: &v1::AccessCaller) -> Parsed<Caller> {
     })
 }
 
+fn invalid<T>(field: &str, bound: impl std::fmt::Display) -> Parsed<T> {
+    Err(Malformed(format!("{field} {bound}")))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn what_is_wrong_with_a_rule_is_named() {
+    fn rule_errors_name_the_invalid_field() {
         let good = || v1::AccessRule {
             to: vec![v1::AccessCaller {
                 token: "on-call".into(),
@@ -179,7 +179,7 @@ mod tests {
             ),
             (
                 |rule| rule.to[0].certificate = "c".into(),
-                "rules[1].to[0] must have one of",
+                "rules[1].to[0] must have exactly one of",
             ),
             (
                 |rule| rule.to[0].namespace = "n".into(),
@@ -187,8 +187,8 @@ mod tests {
             ),
         ];
         for (change, expected) in table {
-            let told = read(change).expect_err(expected).0;
-            assert!(told.starts_with(expected), "{told}");
+            let message = read(change).expect_err(expected).0;
+            assert!(message.starts_with(expected), "{message}");
         }
     }
 }
