@@ -28,29 +28,43 @@ fn settings_of(message: &'static protocol::Message) -> Vec<Setting> {
 }
 
 /// One YAML document. Queues and schedules that it omits stay unchanged.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct Document {
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Document<S = Schedule> {
     pub queues: Option<Entries<QueueSettings>>,
-    pub schedules: Option<Entries<Schedule>>,
+    pub schedules: Option<Entries<S>>,
 }
 
+/// A list field may be a scalar or a sequence. The YAML parser returns the exact text of a scalar such as `1.10` only
+/// when it is asked for a string, so a file is first parsed as if it had no sequences.
 pub fn read(yaml: &str) -> Result<Vec<Document>, serde_norway::Error> {
-    let documents = serde_norway::Deserializer::from_str(yaml);
-    documents.map(Document::deserialize).collect()
+    parse::<false>(yaml).or_else(|_| parse::<true>(yaml))
 }
+
+fn parse<const SEQUENCES: bool>(yaml: &str) -> Result<Vec<Document>, serde_norway::Error> {
+    let documents = serde_norway::Deserializer::from_str(yaml).map(|yaml| {
+        let Document { queues, schedules } = Document::<Parsed<SEQUENCES>>::deserialize(yaml)?;
+        let schedule = |(name, Parsed(values))| (name, Schedule(values));
+        let schedules = schedules.map(|all| Entries(all.0.into_iter().map(schedule).collect()));
+        Ok(Document { queues, schedules })
+    });
+    documents.collect()
+}
+
+/// The settings of a schedule.
+struct Parsed<const SEQUENCES: bool>(Values);
 
 impl<'de> Deserialize<'de> for QueueSettings {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<QueueSettings, D::Error> {
         let settings = queue_settings().collect();
-        Fields(settings).deserialize(from).map(QueueSettings)
+        Fields::<false>(settings).deserialize(from).map(QueueSettings)
     }
 }
 
-impl<'de> Deserialize<'de> for Schedule {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Schedule, D::Error> {
+impl<'de, const SEQUENCES: bool> Deserialize<'de> for Parsed<SEQUENCES> {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let settings = settings_of(protocol::message(v1::SetScheduleRequest::NAME));
-        Fields(settings).deserialize(from).map(Schedule)
+        Fields::<SEQUENCES>(settings).deserialize(from).map(Parsed)
     }
 }
 
@@ -88,9 +102,9 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for EntriesOf<T> {
 }
 
 /// Deserializes a map of these settings.
-struct Fields(Vec<Setting>);
+struct Fields<const SEQUENCES: bool>(Vec<Setting>);
 
-impl<'de> DeserializeSeed<'de> for Fields {
+impl<'de, const SEQUENCES: bool> DeserializeSeed<'de> for Fields<SEQUENCES> {
     type Value = Values;
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Values, D::Error> {
@@ -98,7 +112,7 @@ impl<'de> DeserializeSeed<'de> for Fields {
     }
 }
 
-impl<'de> Visitor<'de> for Fields {
+impl<'de, const SEQUENCES: bool> Visitor<'de> for Fields<SEQUENCES> {
     type Value = Values;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -116,10 +130,13 @@ impl<'de> Visitor<'de> for Fields {
         }))? {
             let value: Value = match setting.field.kind {
                 Kind::Message(inner) => {
-                    let inner = Fields(settings_of(protocol::at(inner)));
+                    let inner = Fields::<SEQUENCES>(settings_of(protocol::at(inner)));
                     map.next_value_seed(inner)?.into()
                 }
-                _ if setting.field.is_list => map.next_value_seed(List(setting))?,
+                _ if setting.field.is_list && SEQUENCES => map.next_value_seed(List(setting))?,
+                _ if setting.field.is_list => {
+                    map.next_value_seed(Scalar(|text: &str| List(setting).visit_str::<A::Error>(text)))?
+                }
                 _ if key != setting.field.name => map.next_value()?,
                 _ => map.next_value_seed(Scalar(|text: &str| setting.parse(text)))?,
             };
@@ -178,14 +195,6 @@ impl<'de> Visitor<'de> for List {
     fn visit_str<E: Error>(self, text: &str) -> Result<Value, E> {
         let parse = |item| self.0.parse(item).map_err(E::custom);
         text.split_whitespace().map(parse).collect()
-    }
-
-    fn visit_u64<E: Error>(self, number: u64) -> Result<Value, E> {
-        self.visit_str(&number.to_string())
-    }
-
-    fn visit_bool<E: Error>(self, value: bool) -> Result<Value, E> {
-        self.visit_str(&value.to_string())
     }
 
     fn visit_unit<E: Error>(self) -> Result<Value, E> {
@@ -294,6 +303,7 @@ mod tests {
             ("[]", json!([])),
             ("a b", json!(["a", "b"])),
             ("2026", json!(["2026"])),
+            ("1.10", json!(["1.10"])),
             ("", json!([])),
         ] {
             let schedule = schedule(&format!("labels: {yaml}"));
