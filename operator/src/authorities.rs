@@ -1,7 +1,7 @@
 //! The certificate authorities (CAs) of one cluster: one at rest, two while a new one replaces the old one.
 //!
 //! ```text
-//!            asked or due         all have loaded it        all have loaded it
+//!          requested or due       all have loaded it        all have loaded it
 //!  [a] ──────────────────▶ [a, b] ─────────────────▶ [b, a] ─────────────────▶ [b]
 //!   a signs                 a signs                   b signs, the key of a is gone
 //! ```

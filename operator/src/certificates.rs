@@ -52,9 +52,9 @@ type Result<T, E = CertificateError> = std::result::Result<T, E>;
 
 #[derive(Debug, thiserror::Error)]
 pub enum CertificateError {
-    #[error("certificate not made")]
+    #[error("failed to generate certificate")]
     Make(#[from] rcgen::Error),
-    #[error("certificate not readable: {0}")]
+    #[error("failed to parse certificate: {0}")]
     Read(String),
 }
 

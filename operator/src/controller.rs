@@ -5,7 +5,7 @@
 //!  Pods, PVCs, Services, CAs, … ──label───▶ ├──▶ queue, one entry a cluster ──▶ reconcile
 //!  TaskStoreBackups ──spec.cluster────────▶ │
 //!  TaskStoreRestores ──spec.cluster.name──▶ │
-//!  members' status streams, orders ────────▶│
+//!  status streams, backup progress ───────▶ │
 //!  Nodes that changed ──────all clusters──▶ │
 //!  leadership gained ──────────────────────▶┘
 //! ```
@@ -108,7 +108,7 @@ pub async fn run(
     }
     let finished = async { while appliers.join_next().await.is_some() {} };
     if tokio::time::timeout(STOP_TIMEOUT, finished).await.is_err() {
-        warn!("passes in flight were cut off; the next operator picks them up");
+        warn!("shutdown interrupted running reconciles; the next leader resumes them");
     }
     ctx.stand_by();
 }
@@ -121,7 +121,7 @@ async fn filled_in_time(areas: &[Area]) {
     filling.next().await;
     let others = async { while filling.next().await.is_some() {} };
     if tokio::time::timeout(FILL_PATIENCE, others).await.is_err() {
-        warn!("a watched namespace cannot be read; the others are looked after");
+        warn!("cannot read a watched namespace; continuing with the others");
     }
 }
 
@@ -313,7 +313,7 @@ async fn work(
             held.failures = held.failures.saturating_add(1);
             backoff(held.failures, BACKOFF_MIN, BACKOFF_MAX)
         });
-        warn!(cluster = %cluster.name_any(), %error, retry_ms = wait.as_millis(), "pass failed");
+        warn!(cluster = %cluster.name_any(), %error, retry_ms = wait.as_millis(), "reconcile failed");
         Requeue::requeue(wait)
     };
     let config = Config::default()
@@ -347,7 +347,7 @@ async fn clear_up(ctx: Arc<Context>, area: Area, key: Key) {
         orphans::give_up(&ctx.client, caches, &key, Timestamp::now()).await
     };
     let wait = cleared.await.unwrap_or_else(|error| {
-        debug!(%error, "what a cluster has left is not cleared up");
+        debug!(%error, "failed to clean up after a deleted cluster");
         Some(BACKOFF_MAX)
     });
     if let Some(wait) = wait {

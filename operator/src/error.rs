@@ -20,30 +20,30 @@ pub enum Error {
         source: kube::Error,
     },
     /// The decision was based on an outdated version. The event of the newer version starts another pass.
-    #[error("{doing}: its target has changed since this was decided")]
+    #[error("{doing}: the object changed since this action was planned")]
     Stale { doing: &'static str },
     #[error("{kind} {name} exists and does not belong to this cluster")]
     NameTaken { kind: String, name: String },
     /// Garbage collection has not deleted the object of an earlier cluster yet.
-    #[error("{kind} {name} still belongs to an earlier cluster of this name")]
+    #[error("{kind} {name} still belongs to a previous cluster with this name")]
     Earlier { kind: String, name: String },
-    #[error("{doing} {}: {} ({:?})", short(*member), source.message(), source.code())]
+    #[error("{doing} on {}: {} ({:?})", short(*member), source.message(), source.code())]
     Member {
         member: MemberId,
         doing: &'static str,
         #[source]
         source: Box<tonic::Status>,
     },
-    #[error("{doing} {}: no connection to it", short(*member))]
+    #[error("{doing} on {}: not connected", short(*member))]
     NotConnected {
         member: MemberId,
         doing: &'static str,
     },
-    #[error("spec.recovery.fromClaims names {claim}: {why}")]
+    #[error("spec.recovery.fromClaims lists {claim}: {why}")]
     ClaimUnfit { claim: String, why: String },
     #[error("certificates: {0}")]
     Certificate(#[from] CertificateError),
-    #[error("{doing}: no answer in time")]
+    #[error("{doing}: timed out")]
     TimedOut { doing: &'static str },
 }
 

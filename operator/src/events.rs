@@ -40,7 +40,7 @@ impl Events {
         let (recorder, reference) = (self.0.clone(), to.object_ref(&()));
         tokio::spawn(async move {
             if let Err(error) = recorder.publish(&event, &reference).await {
-                debug!(%error, "event not published");
+                debug!(%error, "failed to publish event");
             }
         });
     }
@@ -82,13 +82,13 @@ fn news(before: Option<&BackupStatus>, status: &TaskStoreClusterStatus) -> Vec<E
     });
     let drill = drill.map(|drill| {
         let problem = drill.message.as_deref().unwrap_or_default();
-        let words = format!("a drill could not restore what is there: {problem}");
+        let words = format!("restore test failed: {problem}");
         warning("FailDrill", words)
     });
     let is_new = |gap: &&_| before.is_none_or(|before| !before.gaps.contains(gap));
     let gaps = backup.gaps.iter().filter(is_new).map(|gap| {
         let (from, to) = (clock(gap.from.0), clock(gap.to.0));
-        let words = format!("no restore leads to a moment between {from} and {to}");
+        let words = format!("point-in-time restore is unavailable between {from} and {to}");
         warning("BreakLog", words)
     });
     drill.into_iter().chain(gaps).collect()
@@ -133,8 +133,9 @@ mod tests {
                 "message": "a part is torn"});
             serde_json::from_value(json!({"lastDrill": drill, "gaps": gaps})).expect("a status")
         };
-        let drill = "FailDrill: a drill could not restore what is there: a part is torn";
-        let gap = "BreakLog: no restore leads to a moment between 2026-11-18T11:00:00Z and 2026-11-18T11:30:00Z";
+        let drill = "FailDrill: restore test failed: a part is torn";
+        let gap = "BreakLog: point-in-time restore is unavailable between 2026-11-18T11:00:00Z and \
+            2026-11-18T11:30:00Z";
         let (good, bad) = (backup("Passed", &["10"]), backup("Failed", &["10", "30"]));
         for (before, now, expected) in [
             (None, &bad, 3),

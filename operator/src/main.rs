@@ -30,22 +30,22 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 #[command(
     name = "taskstore-operator",
     version,
-    about = "Runs TaskStoreCluster objects"
+    about = "Kubernetes operator for TaskStore clusters, backups and restores"
 )]
 enum Command {
-    /// Watches clusters and brings them in line with their spec, until SIGTERM.
+    /// Run the controllers until SIGTERM.
     Run(Run),
 }
 
 #[derive(Args)]
 struct Run {
-    /// Namespaces to manage, separated by commas. Default: all.
+    /// Comma-separated namespaces to watch. Default: all.
     #[arg(long, env = "WATCH_NAMESPACES", value_delimiter = ',')]
     watch_namespaces: Vec<String>,
-    /// Address that serves /live, /ready and /metrics.
+    /// Listen address for /metrics and the liveness (/live) and readiness (/ready) probes.
     #[arg(long, env = "METRICS_ADDRESS", default_value = "0.0.0.0:8080")]
     metrics_address: SocketAddr,
-    /// Image for members of clusters that do not set spec.image.
+    /// Member image for clusters that do not set spec.image.
     #[arg(long, env = "DEFAULT_IMAGE")]
     default_image: String,
     /// Name of the Lease for leader election.
@@ -54,20 +54,20 @@ struct Run {
     /// Namespace of the Lease for leader election.
     #[arg(long, env = "POD_NAMESPACE", default_value = "default")]
     pod_namespace: String,
-    /// Name of this operator in the Lease and in Events.
+    /// Identity of this operator in the Lease and in Events.
     #[arg(long, env = "POD_NAME", default_value = "taskstore-operator")]
     pod_name: String,
-    /// Lifetime of the certificates of members, the client port and the operator: 5m to 17520h.
+    /// Lifetime of the member, client port and operator certificates: 5m to 17520h.
     #[arg(long, env = "CERTIFICATE_LIFE", default_value = "8760h", value_parser = duration)]
     certificate_life: SignedDuration,
-    /// How long before it expires a certificate is renewed: at least 2m. Default: a third of its lifetime.
+    /// How long before expiry a certificate is renewed: at least 2m. Default: a third of its lifetime.
     #[arg(long, env = "CERTIFICATE_RENEW_BEFORE", value_parser = duration)]
     certificate_renew_before: Option<SignedDuration>,
-    /// How long clients get to load a changed CA bundle, before the new CA signs and again before the old CA
-    /// is dropped: 2m to 720h.
+    /// Time that clients get to load the CA bundle during a CA rotation, before the new CA signs and again before the
+    /// old CA is removed: 2m to 720h.
     #[arg(long, env = "AUTHORITY_OVERLAP", default_value = "10m", value_parser = duration)]
     authority_overlap: SignedDuration,
-    /// Writes logs as JSON, one object per line.
+    /// Write logs as JSON, one object per line.
     #[arg(long, env = "LOG_JSON")]
     log_json: bool,
 }
@@ -87,7 +87,7 @@ async fn main() -> anyhow::Result<()> {
 
 fn duration(text: &str) -> Result<SignedDuration, &'static str> {
     let seconds = crds::duration::seconds(text).and_then(|seconds| i64::try_from(seconds).ok());
-    let seconds = seconds.ok_or("must be hours, minutes and seconds like 90s or 1h30m")?;
+    let seconds = seconds.ok_or("must be a duration such as 90s or 1h30m")?;
     Ok(SignedDuration::from_secs(seconds))
 }
 
@@ -103,21 +103,21 @@ async fn start(run: Run) -> anyhow::Result<()> {
     let installed = rustls::crypto::ring::default_provider().install_default();
     anyhow::ensure!(
         installed.is_ok(),
-        "another TLS provider is installed already"
+        "another TLS provider is already installed"
     );
     let stop = CancellationToken::new();
     stop_on_signal(stop.clone())?;
 
     let config = Config::infer()
         .await
-        .context("no kubeconfig and not in a cluster")?;
+        .context("no kubeconfig or in-cluster configuration found")?;
     let mut config = api_server::bounded(config);
     // The client must not retry by itself: hidden retries would delay lease renewals and passes unnoticed.
     config.default_retry = false;
     let client = Client::try_from(config)?;
     let listener = server::bind(run.metrics_address)
         .await
-        .with_context(|| format!("metrics address {}", run.metrics_address))?;
+        .with_context(|| format!("listen on metrics address {}", run.metrics_address))?;
 
     // A restarted container keeps its pod's name, so a random suffix tells the two processes apart in the
     // Lease.
@@ -141,16 +141,16 @@ async fn start(run: Run) -> anyhow::Result<()> {
     info!(
         version = env!("CARGO_PKG_VERSION"),
         ?namespaces,
-        "operator starts"
+        "operator starting"
     );
     controller::run(ctx, namespaces, news, stop).await;
 
     // The Lease is released only now, so that no other operator acts while our last passes run.
     leader_stop.cancel();
-    election.await.context("election ended badly")?;
+    election.await.context("leader election task failed")?;
     http.await
-        .context("server ended badly")?
-        .context("health and metrics")?;
+        .context("HTTP server task failed")?
+        .context("serve probes and metrics")?;
     info!("operator stopped");
     Ok(())
 }

@@ -34,13 +34,13 @@ impl Default for Metrics {
         let mut all = Registry::with_prefix("taskstore_operator");
         // The buckets reach from 0.5 ms to 16 s.
         let seconds = Histogram::new(exponential_buckets(0.0005, 2.0, 16));
-        let (name, help) = ("reconcile_duration", "How long a pass took");
+        let (name, help) = ("reconcile_duration", "Duration of a reconcile");
         all.register_with_unit(name, help, Unit::Seconds, seconds.clone());
-        let passes = "Passes over a cluster, by how they ended";
-        let leads = "1 while this process acts, 0 while it stands by";
+        let passes = "Cluster reconciles, by outcome";
+        let leads = "1 if this operator is the elected leader, 0 if it is a standby";
         Self {
             reconciles: added(&mut all, "reconciles", passes),
-            actions: added(&mut all, "actions", "Effects, by kind and outcome"),
+            actions: added(&mut all, "actions", "Actions applied, by kind and outcome"),
             seconds,
             leads: added(&mut all, "leads", leads),
             status_writes: added(&mut all, "status_writes", "Status updates sent"),

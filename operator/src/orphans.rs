@@ -25,7 +25,8 @@ pub async fn delete_ca(client: &Client, caches: &Caches, key: &Key) -> Result {
     };
     let (uid, version) = (found.uid().unwrap_or_default(), found.resource_version());
     let namespace = Namespace::of(client, &found);
-    let deleted = namespace.delete::<ConfigMap>("CA deleted", &name, &uid, version.as_deref());
+    let deleted =
+        namespace.delete::<ConfigMap>("delete CA ConfigMap", &name, &uid, version.as_deref());
     deleted.await
 }
 
@@ -47,10 +48,10 @@ pub async fn give_up(
             waits.push(left.unsigned_abs());
             continue;
         }
-        let words = format!("there is no TaskStoreCluster {} in this namespace", key.1);
+        let words = format!("TaskStoreCluster {} not found in this namespace", key.1);
         let mut wanted = object.as_ref().clone();
         wanted.status = Some(failed(&seen, words).told(seen.generation, now));
-        let (namespace, doing) = (Namespace::of(client, &wanted), "status of a backup");
+        let (namespace, doing) = (Namespace::of(client, &wanted), "update backup status");
         match namespace.replace_status(doing, &wanted).await {
             // A stale write needs no retry here, because the event of the newer version starts another try.
             Ok(_) | Err(Error::Stale { .. }) => {}

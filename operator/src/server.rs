@@ -34,7 +34,10 @@ pub async fn serve(
 ) -> std::io::Result<()> {
     let ready = async |ctx: State<Arc<Context>>| match ctx.is_ready.load(Ordering::Relaxed) {
         true => (StatusCode::OK, "ready"),
-        false => (StatusCode::SERVICE_UNAVAILABLE, "watches are being filled"),
+        false => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "waiting for caches to sync",
+        ),
     };
     let metrics = async |ctx: State<Arc<Context>>| ctx.metrics.text();
     let router = Router::new()

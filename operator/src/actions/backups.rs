@@ -18,12 +18,12 @@ rows! {
     BackupAction, row -> Row {
         /// Orders a member to check whether it can write backups where the spec says.
         CheckDestination(ask: Ask) => Row::new("CheckDestination",
-            format!("look at the destination from {}", short(ask.member)), "it leaves nothing behind")
+            format!("check backup destination from {}", short(ask.member)), "the check leaves no objects behind")
             .no_news().order();
 
         /// Creates the object for a run of the schedule.
         Create { name: String } => Row::new("CreateBackup", format!("create backup {name}"),
-            "every operator gives a run that is due the same name, and one backup too many is as good");
+            "backup names are deterministic, and an extra backup is harmless");
 
         /// Orders a member to write a backup, or to find it.
         Order {
@@ -31,16 +31,16 @@ rows! {
             name: String,
             /// Name and checksum of the previous backup.
             previous: Option<(String, String)>
-        } => Row::new("OrderBackup", format!("order backup {name} of {}", short(ask.member)),
-            "the same name again finds what is there, and a backup is whole or none").no_news().order();
+        } => Row::new("OrderBackup", format!("start backup {name} on {}", short(ask.member)),
+            "backups are atomic and idempotent by name").no_news().order();
 
         Note { name: String, version: String, status: Box<TaskStoreBackupStatus> } => noted_backup(name, status);
 
         /// Orders a member to delete backups that need not be kept, but none of these.
         Prune(ask: Ask, in_use: BTreeSet<String>) => {
-            let but = if in_use.is_empty() { String::new() } else { format!(" but {in_use:?}") };
+            let but = if in_use.is_empty() { String::new() } else { format!(" except {in_use:?}") };
             Row::new("PruneBackups", format!("prune backups from {}{but}", short(ask.member)),
-                "the spec was read again, and the newest and those that a restore reads stay").no_news().order()
+                "the spec was rechecked; the newest backup and those in use by a restore are kept").no_news().order()
         };
 
         NoteRestore { name: String, version: String, status: Box<TaskStoreRestoreStatus> } => {
@@ -49,13 +49,13 @@ rows! {
                 RestorePhase::Failed => "FailRestore",
                 _ => "NoteRestore",
             };
-            let words = format!("note restore {name} {:?}", status.phase);
+            let words = format!("mark restore {name} {:?}", status.phase);
             noted(kind, words, &status.message, status.phase.is_final(), status.phase == RestorePhase::Failed)
         };
 
         /// Deletes the object of a backup that is no longer in the bucket.
         Delete { name: String, uid: String } => Row::new("DeleteBackup", format!("delete backup {name}"),
-            "its data is gone, or it never had any; deleted by UID");
+            "it has no data in the bucket; deleted by UID");
 
         /// Restores the contents of this folder in a pod of its own.
         CreateDrill {
@@ -63,10 +63,10 @@ rows! {
             lineage: Lineage,
             /// The time up to which the log is known to be in the bucket.
             shipped_to: Option<Timestamp>
-        } => Row::new("CreateDrill", "restore the backups in a drill", "it reads the bucket and knows no member");
+        } => Row::new("CreateDrill", "start restore test", "it only reads the bucket and contacts no member");
 
         DeleteDrill { uid: String } =>
-            Row::new("DeleteDrill", "delete the pod of the drill", "it keeps nothing; deleted by UID");
+            Row::new("DeleteDrill", "delete restore test pod", "it keeps no data; deleted by UID");
 
         /// Orders a member to ship the log, and all others to stop.
         Ship {
@@ -76,11 +76,11 @@ rows! {
         } => {
             let before = instead_of.map_or(String::new(), |before| format!(" instead of {}", short(before)));
             Row::new("ShipLog", format!("ship log from {}{before}", short(ask.member)),
-                "two that ship the same log leave the same entries behind").order()
+                "log shipping is idempotent, even from two members at once").order()
         };
 
         StopShipping(ask: Ask) => Row::new("StopShipping",
-            format!("stop shipping log from {}", short(ask.member)), "the spec was read again").order();
+            format!("stop shipping log from {}", short(ask.member)), "the spec was rechecked").order();
     }
 }
 
@@ -91,12 +91,12 @@ fn noted_backup(name: &str, status: &TaskStoreBackupStatus) -> Row {
         BackupPhase::Failed => "FailBackup",
         _ => "NoteBackup",
     };
-    let mut words = format!("note backup {name} {:?}", status.phase);
+    let mut words = format!("mark backup {name} {:?}", status.phase);
     if let Some(percent) = status.progress_percent {
         words += &format!(" {percent}%");
     }
     if status.verified_at.is_some() {
-        words += ", restored in a drill";
+        words += ", verified by a restore test";
     }
     let warns = status.phase == BackupPhase::Failed;
     noted(kind, words, &status.message, status.phase.is_final(), warns)
@@ -112,7 +112,7 @@ fn noted(
 ) -> Row {
     let told = why.iter().map(|message| format!(": {message}"));
     let words = words + &told.collect::<String>();
-    let safe = "the write tests the resourceVersion it was decided on";
+    let safe = "the update is conditional on the resourceVersion";
     Row {
         is_news,
         warns,

@@ -8,7 +8,7 @@ use crate::rows::rows;
 use crate::world::short;
 
 const ENSURED: &str =
-    "a create that exists already is read instead, a replace carries the resourceVersion";
+    "an existing Secret is reused, and updates are conditional on the resourceVersion";
 
 rows! {
     #[derive(Clone, Debug, PartialEq)]
@@ -23,12 +23,13 @@ rows! {
             to: Option<RotationStep>
         } => {
             let words = match to {
-                Some(RotationStep::OldSigns) => "trust the next certificate authority",
-                Some(RotationStep::NewSigns) => "sign with the next certificate authority",
-                None => "trust the last certificate authority no more",
+                Some(RotationStep::OldSigns) => "add the new CA to the trust bundle",
+                Some(RotationStep::NewSigns) => "start signing with the new CA",
+                None => "remove the old CA from the trust bundle",
             };
             Row::new("RotateAuthority", words,
-                "everybody trusts who signs before and after it, and it is refused when another operator was first")
+                "all members trust the signing CA before and after this step, and a concurrent rotation causes a \
+                 conflict")
         };
 
         EnsureClient => Row::new("EnsureClientCertificate", "ensure client certificate", ENSURED).no_news();
@@ -38,6 +39,6 @@ rows! {
 
         Delete(member: MemberId) => Row::new("DeleteCertificate",
             format!("delete certificate of {}", short(*member)),
-            "the member's volume is retired, it never starts again");
+            "the member's volume is retired, so it will not start again");
     }
 }

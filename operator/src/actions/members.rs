@@ -10,7 +10,7 @@ use crate::rows::rows;
 use crate::world::{Guard, list, short};
 
 const OF_LEARNERS: &str =
-    "learners do not vote, and the change is refused when the configuration moved";
+    "learners do not vote, and the change is rejected if the membership has changed";
 
 rows! {
     #[derive(Clone, Debug, PartialEq)]
@@ -18,18 +18,18 @@ rows! {
         /// Asks the survivors of a lost majority again, and changes nothing.
         ConfirmLoss(survivors: Vec<Survivor>) => {
             let ids = survivors.iter().map(|survivor| &survivor.id);
-            Row::new("ConfirmLoss", format!("confirm that only {} are left", list(ids)), "it only asks")
+            Row::new("ConfirmLoss", format!("confirm that the only survivors are {}", list(ids)), "the check is read-only")
         };
 
         Format { member: MemberId, volume_uid: String } => Row::new("Format", format!("format {}", short(*member)),
-            "the member refuses unless its directory is empty and all four values match").no_news();
+            "the member only formats an empty directory, and only if its identity matches").no_news();
 
         Initialize { on: MemberId, voters: Vec<MemberId> } => Row::new("Initialize",
             format!("initialize on {} with {}", short(*on), list(voters)),
-            "the same recorded set every time, on empty stamped disks only");
+            "every attempt uses the same recorded voters, and only empty formatted disks accept it");
 
         Reserve { leader: MemberId, count: u32 } => Row::new("ReserveMembers",
-            format!("reserve {count} members at {}", short(*leader)), "the same operation gets the same numbers");
+            format!("reserve {count} members at {}", short(*leader)), "the reservation is idempotent per operation");
 
         AddLearners(guard: Guard, members: Vec<MemberId>) => Row::new("AddLearners",
             format!("add learners {} at {}", list(members), at(guard)), OF_LEARNERS);
@@ -39,22 +39,23 @@ rows! {
 
         SetVoters(guard: Guard, voters: BTreeSet<MemberId>) => Row::new("SetVoters",
             format!("set voters {} at {}", list(voters), at(guard)),
-            "one joint change under a closed budget, refused when the configuration or the term moved")
+            "it is one joint consensus change while the PDB blocks evictions, rejected if the membership or term has \
+             changed")
             .after([Recheck::Voters(voters.clone())]);
 
         TransferLeader(guard: Guard, to: MemberId) => Row::new("TransferLeader",
             format!("transfer leadership from {} to {}", short(guard.leader), short(*to)),
-            "Raft elects; the term it was decided in must still hold");
+            "it is a normal Raft election, rejected if the term has changed");
 
         SetFenced { member: MemberId, fenced: bool } => match fenced {
             true => Row::new("SetFenced", format!("fence {}", short(*member)),
-                "it keeps its seat and its vote, another voter that can lead is there, and the spec was read again"),
-            false => Row::new("SetFenced", format!("unfence {}", short(*member)), "the spec was read again"),
+                "it remains a voter, another voter can lead, and the spec was rechecked"),
+            false => Row::new("SetFenced", format!("unfence {}", short(*member)), "the spec was rechecked"),
         }.heals();
 
         RaiseFeatureLevel { leader: MemberId, level: u32 } => Row::new("RaiseFeatureLevel",
             format!("raise feature level to {level} at {}", short(*leader)),
-            "the leader refuses it unless every member knows the level, and the spec was read again");
+            "the leader rejects it unless every member supports the level, and the spec was rechecked");
 
         /// Says who may do what: to a founder before its store begins, and later to the leader.
         SetAccess {
@@ -63,11 +64,11 @@ rows! {
             rules: Option<String>
         } => {
             let words = match rules {
-                Some(_) => "the rules of access",
-                None => "that everybody may do everything",
+                Some(_) => "apply access rules",
+                None => "disable authorization",
             };
-            Row::new("SetAccess", format!("tell {} {words}", short(*member)),
-                "the spec was read again, and a store that refuses the rules keeps its last ones").order()
+            Row::new("SetAccess", format!("{words} on {}", short(*member)),
+                "the spec was rechecked, and a store that rejects the rules keeps its previous ones").order()
         };
     }
 }

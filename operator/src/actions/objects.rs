@@ -32,8 +32,8 @@ pub enum Owned {
     Fixture(Fixture),
 }
 
-const CREATED: &str = "a create that exists already changes nothing";
-const PATCHED: &str = "the patch tests the resourceVersion it was decided on";
+const CREATED: &str = "creating an existing object has no effect";
+const PATCHED: &str = "the patch is conditional on the resourceVersion";
 
 rows! {
     #[derive(Clone, Debug, PartialEq)]
@@ -50,14 +50,14 @@ rows! {
         };
 
         CreateBudget { min_available: u32 } =>
-            Row::new("CreateBudget", format!("create budget min={min_available}"), CREATED);
+            Row::new("CreateBudget", format!("create PDB minAvailable={min_available}"), CREATED);
 
         /// The budget changes with every pod, which is no news.
         SetBudget { min_available: u32, version: String } =>
-            Row::new("SetBudget", format!("set budget min={min_available}"),
-                "the write tests the resourceVersion, and no operation was recorded since it was decided").no_news();
+            Row::new("SetBudget", format!("set PDB minAvailable={min_available}"),
+                "the update is conditional on the resourceVersion, and no operation has started since it was planned").no_news();
 
-        DeleteBudget { uid: String } => Row::new("DeleteBudget", "delete budget",
+        DeleteBudget { uid: String } => Row::new("DeleteBudget", "delete PDB",
             "a single voter has no quorum to protect; deleted by UID");
     }
 }

@@ -8,28 +8,28 @@ use super::row::{Recheck, Row};
 use crate::rows::rows;
 use crate::world::{Seen, Start, short};
 
-const UNHARMED: &str = "it neither votes nor serves; deleted by UID";
+const UNHARMED: &str = "the member is not voting or serving; deleted by UID";
 
 rows! {
     /// Why a pod is deleted.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     PodEnd, is_safe_because -> &'static str {
         /// The pod has ended and only holds its name.
-        Ended => "it has ended by itself; deleted by UID";
+        Ended => "the pod has already terminated; deleted by UID";
         /// The whole cluster is put to sleep.
-        Hibernated => "the spec asks for it and was read again; its volume stays; deleted by UID";
+        Hibernated => "spec.hibernated was rechecked and the PVC is kept; deleted by UID";
         /// The pod was started to inspect its volume, and has answered.
         Inspected => UNHARMED;
         /// The volume of the member is retired as well.
-        Retired => "its member left the committed configuration; deleted by UID";
-        MajorityLost => "the user acknowledged it and the survivors were asked again; deleted by UID";
+        Retired => "its member was removed from the committed membership; deleted by UID";
+        QuorumLost => "the recovery was acknowledged and the survivors were rechecked; deleted by UID";
         /// The pod was started to rewrite its volume, or to fill it, and has done so.
         Rewritten => UNHARMED;
         /// The volume is given up before the store begins, or no restore needs the pod to fill it any more.
-        GivenUp => UNHARMED;
+        Cancelled => UNHARMED;
         /// The store goes back to what a bucket holds.
-        GoesBack =>
-            "the user has ordered it, what the store goes back to is ready, and its volume stays; deleted by UID";
+        InPlaceRestore =>
+            "an in-place restore was requested, the restored data is ready, and the PVC is kept; deleted by UID";
     }
 }
 
@@ -38,10 +38,11 @@ rows! {
     #[derive(Clone, Debug, PartialEq, Eq)]
     Cost, is_safe_because -> &'static str {
         /// The member does not run, or it does not vote.
-        Nothing => "nothing that votes stops for it, and the change is refused when the pod has moved";
+        Nothing => "no voter goes down, and the change is rejected if the pod has changed";
         /// The store lacks one vote of these members.
         Vote { of: BTreeSet<MemberId> } =>
-            "all other voters run under a closed budget, and the change is refused when the pod has moved";
+            "all other voters are running, the PDB blocks evictions, and the change is rejected if the pod has \
+             changed";
     }
 }
 
@@ -59,20 +60,20 @@ rows! {
     #[derive(Clone, Debug, PartialEq)]
     PodAction, row -> Row {
         Create { member: MemberId, volume_uid: String, start: Start, is_voter: bool } => {
-            let role = if *is_voter { "voter" } else { "not a voter" };
+            let role = if *is_voter { "voter" } else { "non-voter" };
             let source = match start {
                 Start::Rewrite { from } => Some(*from),
                 Start::RewriteAny => Some(*member),
                 Start::Serve | Start::Inspect | Start::Restore => None,
             };
             Row::new("CreatePod", format!("create pod of {} ({start:?}, {role})", short(*member)),
-                "its volume was read again: the same UID, not retired").heals().may_wait()
+                "its PVC was rechecked: same UID, not retired").heals().may_wait()
                 .after([Recheck::Volume(*member, volume_uid.clone())])
                 .after(source.map(|source| Recheck::EarlierPodsGone { source, new: *member }))
         };
 
-        MarkVoter(pod: Seen) => Row::new("MarkVoter", format!("mark {} a voter", short(pod.member)),
-            "counting one more pod only closes the budget further");
+        MarkVoter(pod: Seen) => Row::new("MarkVoter", format!("label {} as voter", short(pod.member)),
+            "counting one more pod only makes the PDB stricter");
 
         Delete(pod: Seen, why: PodEnd) => Row::new("DeletePod",
             format!("delete pod of {} ({why:?})", short(pod.member)), why.is_safe_because()).heals();
@@ -97,8 +98,8 @@ rows! {
         } => {
             let images = images.iter().map(|(container, image)| format!("{container} to {image}"));
             let images = images.collect::<Vec<_>>().join(", ");
-            Row::new("SetAppImages", format!("set images beside {}: {images}", short(pod.member)),
-                "the member is not touched, and the change is refused when the pod has moved").heals().may_wait()
+            Row::new("SetAppImages", format!("set app images of {}: {images}", short(pod.member)),
+                "the member keeps running, and the change is rejected if the pod has changed").heals().may_wait()
         };
 
         /// Deletes an outdated pod. Another one is created for the same member and volume.

@@ -15,7 +15,7 @@ use crate::world::{Owner, cluster_name, uid};
 
 /// Stores the spec of this cluster, unless it is there already.
 pub async fn keep(scope: &Scope<'_>) -> Result {
-    let (doing, wanted) = ("spec kept", accepted_spec(scope.cluster));
+    let (doing, wanted) = ("save accepted spec", accepted_spec(scope.cluster));
     match read(&scope.ctx.client, scope.cluster).await? {
         None => create(scope, doing, &wanted).await,
         Some(found) if entry(&found, SPEC) == entry(&wanted, SPEC) => Ok(()),
@@ -37,5 +37,5 @@ pub async fn find(
 async fn read(client: &Client, cluster: &TaskStoreCluster) -> Result<Option<Secret>> {
     let name = names::spec_secret(cluster_name(cluster));
     let namespace = Namespace::of(client, cluster);
-    namespace.get("kept spec read", &name).await
+    namespace.get("get accepted spec", &name).await
 }

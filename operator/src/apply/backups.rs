@@ -83,7 +83,7 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
             let mut backup = object(scope, name);
             backup.metadata.resource_version = Some(version.clone());
             backup.status = Some(TaskStoreBackupStatus::clone(status));
-            let doing = "status of a backup";
+            let doing = "update backup status";
             namespace.replace_status(doing, &backup).await?;
         }
         BackupAction::NoteRestore {
@@ -96,7 +96,7 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
             restore.metadata.namespace = Some(scope.namespace.name.to_owned());
             restore.metadata.resource_version = Some(version.clone());
             restore.status = Some((**status).clone());
-            let doing = "status of a restore";
+            let doing = "update restore status";
             namespace.replace_status(doing, &restore).await?;
         }
         BackupAction::Delete { name, uid } => {
@@ -109,7 +109,7 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
             shipped_to,
         } => drill(scope, about, lineage, *shipped_to).await?,
         BackupAction::DeleteDrill { uid } => {
-            let (doing, name) = ("delete drill", names::drill(scope.name()));
+            let (doing, name) = ("delete restore test pod", names::drill(scope.name()));
             namespace.delete::<Pod>(doing, &name, uid, None).await?;
         }
     }
@@ -118,7 +118,7 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
 
 /// Returns an order to a member, with the address and the certificate to reach it.
 fn asked(scope: &Scope<'_>, ask: &Ask) -> Result<Asked> {
-    let (member, doing) = (ask.member, "order about backups");
+    let (member, doing) = (ask.member, "send backup request");
     let address = scope.observed.pod_of(member).and_then(target);
     let reach = address.zip(scope.held(|held| held.tls.clone()));
     let (target, tls) = reach.ok_or(Error::NotConnected { member, doing })?;
@@ -160,10 +160,10 @@ async fn drill(
         let annotations = pod.metadata.annotations.get_or_insert_default();
         annotations.insert(annotation::SHIPPED_TO.to_owned(), to.to_string());
     }
-    match create(scope, "create drill", &pod).await {
+    match create(scope, "create restore test pod", &pod).await {
         // The refusal mostly comes from a quota. It must not stop the other actions of the cluster.
         Err(error) if error.is_refusal() && !error.says_namespace_ends() => {
-            warn!(%error, "drill not created");
+            warn!(%error, "failed to create the restore test pod");
             let (about, words) = (about.to_owned(), error.to_string());
             let at = Timestamp::now();
             scope.held(|held| held.answers.refused_drill = Some(Refused { about, words, at }));

@@ -21,7 +21,7 @@ use crate::world::{Credentials, Owner, Start, VolumeState, identity};
 
 /// The error when another operator is changing the CA.
 const AUTHORITY_MOVED: Error = Error::Stale {
-    doing: "authority read again",
+    doing: "recheck CA",
 };
 
 pub async fn act(scope: &Scope<'_>, action: &CertificateAction) -> Result {
@@ -36,7 +36,7 @@ pub async fn act(scope: &Scope<'_>, action: &CertificateAction) -> Result {
                 && scope.is_labelled(&found.metadata)
             {
                 let uid = found.metadata.uid.unwrap_or_default();
-                let (namespace, doing) = (scope.namespace, "certificate deleted");
+                let (namespace, doing) = (scope.namespace, "delete certificate");
                 namespace.delete::<Secret>(doing, &name, &uid, None).await?;
             }
             scope.held(|held| {
@@ -69,7 +69,7 @@ async fn ensure_authority(scope: &Scope<'_>) -> Result {
             let lost = in_use(scope).await?;
             if lost.is_some() {
                 let (namespace, cluster) = scope.key();
-                let words = "the key of the CA is lost; a new CA follows";
+                let words = "the CA key is lost; rotating to a new CA";
                 warn!(namespace, cluster, "{words}");
             }
             Authorities {
@@ -179,7 +179,10 @@ async fn in_use(scope: &Scope<'_>) -> Result<Option<String>> {
     let is_served = pods.any(|pod| pod.start == Start::Serve && pod.cluster_id == scope.cluster_id);
     if bundles.is_empty() && is_served {
         let name = names::ca_config_map(scope.name());
-        let found = scope.namespace.get::<ConfigMap>("CA read", &name).await?;
+        let found = scope
+            .namespace
+            .get::<ConfigMap>("get CA ConfigMap", &name)
+            .await?;
         let found = found.filter(|found| secret::is_published_for(&found.metadata, &scope.key()));
         bundles.extend(found.and_then(|found| found.data?.remove(CA_CERTIFICATE)));
     }
@@ -191,8 +194,12 @@ async fn in_use(scope: &Scope<'_>) -> Result<Option<String>> {
 async fn publish(scope: &Scope<'_>, held: &Authorities) -> Result {
     let wanted = secret::ca_config_map(scope.cluster, &held.bundle_pem());
     let name = names::ca_config_map(scope.name());
-    let Some(found) = scope.namespace.get::<ConfigMap>("CA read", &name).await? else {
-        return create(scope, "CA published", &wanted).await;
+    let Some(found) = scope
+        .namespace
+        .get::<ConfigMap>("get CA ConfigMap", &name)
+        .await?
+    else {
+        return create(scope, "publish CA", &wanted).await;
     };
     let owner = scope.owner(&found)?;
     // An earlier version of the operator made it without the annotation.
@@ -204,7 +211,7 @@ async fn publish(scope: &Scope<'_>, held: &Authorities) -> Result {
     }
     if found.data != wanted.data || owner == Owner::Ours || !is_marked {
         recheck_authority(scope, held).await?;
-        replace(scope, "CA published", &found.metadata, wanted).await?;
+        replace(scope, "publish CA", &found.metadata, wanted).await?;
     }
     Ok(())
 }
@@ -213,9 +220,7 @@ async fn publish(scope: &Scope<'_>, held: &Authorities) -> Result {
 /// of its CA is lost, the same one is written beside the current bundle.
 async fn ensure_leaf(scope: &Scope<'_>, leaf: Leaf) -> Result {
     let held = scope.held(|held| held.authorities.clone());
-    let held = held.ok_or(Error::Stale {
-        doing: "authority read",
-    })?;
+    let held = held.ok_or(Error::Stale { doing: "get CA" })?;
     let (now, lives, cluster) = (Timestamp::now(), scope.ctx.lives, scope.cluster);
     let (names, needed) = match leaf {
         Leaf::Client => (
@@ -269,13 +274,13 @@ async fn recheck_authority(scope: &Scope<'_>, held: &Authorities) -> Result {
 }
 
 async fn read(scope: &Scope<'_>, name: &str) -> Result<Option<Secret>> {
-    scope.namespace.get("secret read", name).await
+    scope.namespace.get("get Secret", name).await
 }
 
 /// Creates a Secret, or replaces exactly the version that was read.
 async fn write(scope: &Scope<'_>, found: Option<&Secret>, wanted: Secret) -> Result {
     let Some(found) = found else {
-        return create(scope, "secret created", &wanted).await;
+        return create(scope, "create Secret", &wanted).await;
     };
     if !scope.is_labelled(&found.metadata) {
         return Err(Error::NameTaken {
@@ -283,5 +288,5 @@ async fn write(scope: &Scope<'_>, found: Option<&Secret>, wanted: Secret) -> Res
             name: wanted.metadata.name.unwrap_or_default(),
         });
     }
-    replace(scope, "secret replaced", &found.metadata, wanted).await
+    replace(scope, "update Secret", &found.metadata, wanted).await
 }

@@ -73,7 +73,7 @@ pub async fn act(scope: &Scope<'_>, action: &MemberAction) -> Result {
         MemberAction::RaiseFeatureLevel { leader, level } => {
             let request = v1::RaiseFeatureLevelRequest { level: *level };
             let raise = async |to: &mut Client| to.raise_feature_level(request).await;
-            ask(scope, *leader, "raise the feature level", raise).await?;
+            ask(scope, *leader, "raise feature level", raise).await?;
         }
         MemberAction::SetAccess { member, rules } => set_access(scope, *member, rules).await?,
     }
@@ -87,7 +87,7 @@ async fn set_access(scope: &Scope<'_>, member: MemberId, rules: &Option<String>)
     let request = v1::SetAccessRequest {
         access: access::message(scope.cluster, issuer),
     };
-    let doing = "tell who may do what";
+    let doing = "apply access rules";
     let mut client = client(scope, member, doing)?;
     let answer = within(CALL_TIMEOUT, client.set_access(request)).await;
     let identity = identity(scope.cluster).filter(|known| known.initialized);
@@ -97,7 +97,7 @@ async fn set_access(scope: &Scope<'_>, member: MemberId, rules: &Option<String>)
             Some(refusal.message().to_owned())
         }
         Err(refusal) if refusal.code() == Code::Unimplemented => {
-            let why = "its image knows no rules of access; name a newer one in spec.image";
+            let why = "its image does not support access rules; set a newer one in spec.image";
             return Err(refused(member, doing)(Status::unimplemented(why)));
         }
         Err(refusal) => return Err(refused(member, doing)(refusal)),
@@ -130,7 +130,7 @@ fn format(scope: &Scope<'_>, member: MemberId, volume_uid: &str) -> Result {
         match within(CALL_TIMEOUT, client.format(request)).await {
             Ok(_) => info!(member = short(member), "volume formatted"),
             Err(error) => {
-                warn!(%error, "volume not formatted");
+                warn!(%error, "failed to format volume");
                 tokio::time::sleep(FORMAT_RETRY).await;
             }
         }
@@ -158,7 +158,7 @@ async fn reserve(scope: &Scope<'_>, leader: MemberId, count: u32) -> Result {
 
 /// Asks a survivor again. Returns an error unless its log still ends where it did and it leads no quorum.
 async fn confirm(scope: &Scope<'_>, survivor: &Survivor) -> Result {
-    let doing = "survivors asked again";
+    let doing = "recheck survivor";
     let first = async |to: &mut Client| {
         let stream = to.watch_status(v1::WatchStatusRequest {}).await?;
         stream.into_inner().message().await.map(Response::new)

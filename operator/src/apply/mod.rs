@@ -38,7 +38,7 @@ pub use scope::Scope;
 pub async fn apply(scope: &Scope<'_>, actions: &[Action]) -> Result {
     let mut refused = None;
     for alike in actions.chunk_by(|one, other| one.row().kind == other.row().kind) {
-        let doing = "cluster read again";
+        let doing = "recheck cluster";
         scope.namespace.recheck(doing, scope.cluster).await?;
         let done = join_all(alike.iter().map(|action| perform(scope, action)));
         for (action, done) in alike.iter().zip(done.await) {
@@ -85,7 +85,7 @@ async fn recheck(scope: &Scope<'_>, fact: &Recheck) -> Result {
         }
         // Two incarnations must not run side by side without the user's consent.
         Recheck::EarlierPodsGone { source, new } => {
-            let doing = "pods listed again";
+            let doing = "recheck pods";
             let accepted = &scope.cluster.spec.recovery.accept_unconfirmed;
             let mut earlier = pods(scope, doing).await?.into_iter().map(|pod| pod.member);
             let is_left = earlier.any(|it| {
@@ -103,7 +103,7 @@ async fn check_budget(
     scope: &Scope<'_>,
     allows: impl FnOnce(&Budget, &[SeenPod]) -> bool,
 ) -> Result {
-    let doing = "budget read again";
+    let doing = "recheck PodDisruptionBudget";
     let name = crds::names::disruption_budget(scope.name());
     let budget = scope.namespace.get::<PodDisruptionBudget>(doing, &name);
     let (budget, pods) = tokio::try_join!(budget, pods(scope, doing))?;

@@ -21,10 +21,10 @@ pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result {
     };
     match action {
         ObjectAction::Create(fixture) => match service_of(cluster, *fixture) {
-            Some(service) => create(scope, "service created", &service).await,
+            Some(service) => create(scope, "create Service", &service).await,
             None => {
                 let account = resources::service_account(cluster);
-                create(scope, "account created", &account).await
+                create(scope, "create ServiceAccount", &account).await
             }
         },
         ObjectAction::Repair { fixture, version } => {
@@ -32,7 +32,7 @@ pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result {
             let Some(wanted) = service_of(cluster, *fixture) else {
                 return Ok(());
             };
-            let (doing, name) = ("service repaired", wanted.name_any());
+            let (doing, name) = ("repair Service", wanted.name_any());
             let found = scope.namespace.metadata::<Service>(doing, &name).await?;
             let change = service::repair(&found.ok_or(Error::Stale { doing })?, &wanted);
             patch::<Service>(scope, doing, &name, version, change).await
@@ -45,7 +45,7 @@ pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result {
         } => {
             let references = (*owner == Owner::Ours).then(|| resources::owner(cluster));
             let change = json!({ "metadata": { "ownerReferences": references.as_slice() } });
-            let doing = "owner set";
+            let doing = "set owner reference";
             match kind {
                 Owned::Volume => patch::<Claim>(scope, doing, name, version, change).await,
                 Owned::Pod => patch::<Pod>(scope, doing, name, version, change).await,
@@ -56,7 +56,7 @@ pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result {
             }
         }
         ObjectAction::CreateBudget { min_available } => {
-            create(scope, "budget created", &budget(*min_available)).await
+            create(scope, "create PodDisruptionBudget", &budget(*min_available)).await
         }
         ObjectAction::SetBudget {
             min_available,
@@ -68,11 +68,17 @@ pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result {
                 resource_version: Some(version.clone()),
                 ..ObjectMeta::default()
             };
-            replace(scope, "budget set", &seen, budget(*min_available)).await
+            replace(
+                scope,
+                "update PodDisruptionBudget",
+                &seen,
+                budget(*min_available),
+            )
+            .await
         }
         ObjectAction::DeleteBudget { uid } => {
             let name = names::disruption_budget(scope.name());
-            let (namespace, doing) = (scope.namespace, "budget deleted");
+            let (namespace, doing) = (scope.namespace, "delete PodDisruptionBudget");
             namespace.delete::<Budget>(doing, &name, uid, None).await
         }
     }

@@ -24,7 +24,7 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
             start,
             is_voter,
         } => {
-            let (doing, volume) = ("pod created", volumes::name(scope, *member));
+            let (doing, volume) = ("create pod", volumes::name(scope, *member));
             let restore = scope.observed.restore_order(scope.cluster);
             let restore = restore.filter(|_| *start == Start::Restore);
             if *start == Start::Restore && restore.is_none() {
@@ -44,7 +44,7 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
         }
         PodAction::MarkVoter(pod) => {
             let change = json!({ "metadata": { "labels": { label::VOTER: label::TRUE } } });
-            patch::<Pod>(scope, "voter label set", &name(pod), &pod.version, change).await
+            patch::<Pod>(scope, "set voter label", &name(pod), &pod.version, change).await
         }
         PodAction::Delete(pod, _) => delete(scope, pod, None).await,
         PodAction::Renew(pod, _) => delete(scope, pod, Some(&pod.version)).await,
@@ -67,14 +67,14 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
                 Some(_) => "initContainers",
             };
             let images = [(list, names::MEMBER_CONTAINER, image.as_str())];
-            set_images(scope, "image set", pod, annotations, images).await
+            set_images(scope, "set image", pod, annotations, images).await
         }
         PodAction::SetAppImages {
             pod,
             images,
             replaces,
         } => {
-            let doing = "images set";
+            let doing = "set app images";
             let app = sidecar::App::of(scope.cluster).ok_or(Error::Stale { doing })?;
             let annotations = json!({
                 annotation::APP_IMAGES: sidecar::named(&app.images()),
@@ -94,7 +94,7 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
 
 async fn delete(scope: &Scope<'_>, pod: &Seen, version: Option<&str>) -> Result {
     let (namespace, name) = (scope.namespace, names::pod(scope.name(), pod.member));
-    let deleted = namespace.delete::<Pod>("pod deleted", &name, &pod.uid, version);
+    let deleted = namespace.delete::<Pod>("delete pod", &name, &pod.uid, version);
     deleted.await
 }
 

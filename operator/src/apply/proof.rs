@@ -55,7 +55,7 @@ pub async fn refused(
     let pod = nobody(cluster, default_image);
     match dry_run(client, &pod).await? {
         Ok(made) if cluster.spec.template.is_some() && !has_sidecar(&made) => {
-            let words = "this Kubernetes knows no sidecar containers: it must be 1.29 or later";
+            let words = "sidecar containers need Kubernetes 1.29 or later";
             return violation("spec.template".into(), words.into());
         }
         // A full quota says nothing yet, because the real pod replaces a running one.
@@ -71,7 +71,8 @@ pub async fn refused(
         && identity(cluster).is_some_and(|identity| identity.initialized)
         && let Some(words) = without_room(client, cluster, &pod).await?
     {
-        let words = format!("the new pods do not fit, even in place of the old ones: {words}");
+        let words =
+            format!("the new pods exceed the quota, even after the old ones are deleted: {words}");
         return violation(field.into(), words);
     }
     Ok(None)
@@ -90,7 +91,7 @@ async fn without_room(
         };
         if words.contains(quota::EXCEEDED) {
             let pods = Namespace::of(client, cluster).listed::<Pod>(cluster_name(cluster));
-            let mut pods = pods.await.map_err(kubernetes("pods listed"))?;
+            let mut pods = pods.await.map_err(kubernetes("list pods"))?;
             let counts = |pod: SeenPod| pod.life == Life::Present && pod.phase != PodPhase::Ended;
             pods.retain(|pod| seen::pod(pod, "").is_some_and(counts));
             pods.truncate(count);
@@ -110,7 +111,7 @@ async fn dry_run(client: &Client, pod: &Pod) -> Result<Result<Pod, String>> {
         Err(kube::Error::Api(answer)) if is_refusal(&answer) => {
             Ok(Err(reason(&answer.message).to_owned()))
         }
-        made => made.map(Ok).map_err(kubernetes("template proven")),
+        made => made.map(Ok).map_err(kubernetes("dry-run pod")),
     }
 }
 

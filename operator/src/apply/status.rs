@@ -25,13 +25,15 @@ pub async fn write_status(
     let replaced = &cluster.metadata.resource_version;
     if is_overtaken(ctx, cluster) {
         // This pass has already written a status of its own, for example to record reserved member ids.
-        return Err(Error::Stale { doing: "status" });
+        return Err(Error::Stale {
+            doing: "update status",
+        });
     }
     let mut wanted = cluster.clone();
     wanted.status = Some(status.clone());
     ctx.metrics.status_writes.inc();
     let namespace = Namespace::of(&ctx.client, cluster);
-    let version = namespace.replace_status("status", &wanted).await?;
+    let version = namespace.replace_status("update status", &wanted).await?;
     ctx.events.written(cluster, &status);
     ctx.held(&key(cluster), |held| {
         held.replaced_version = replaced.clone().filter(|_| version != *replaced);

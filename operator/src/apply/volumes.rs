@@ -22,18 +22,18 @@ pub async fn act(scope: &Scope<'_>, action: &VolumeAction) -> Result {
     match action {
         VolumeAction::Create(member) => {
             let claim = resources::volume_claim::build(scope.cluster, &scope.cluster_id, *member);
-            create(scope, "volume created", &claim).await
+            create(scope, "create PVC", &claim).await
         }
         VolumeAction::MarkFormatted(volume) => {
             let change = labels(json!({ label::FORMATTED: label::TRUE }));
-            change_claim(scope, "volume marked formatted", volume, change).await
+            change_claim(scope, "mark PVC formatted", volume, change).await
         }
         VolumeAction::Retire(volume, kept_for) => {
             let mut change = labels(json!({ label::RETIRED: label::TRUE }));
             if kept_for.is_some() {
                 change["metadata"]["annotations"] = json!({ annotation::KEPT: label::TRUE });
             }
-            change_claim(scope, "volume retired", volume, change).await
+            change_claim(scope, "retire PVC", volume, change).await
         }
         VolumeAction::Delete(volume) => remove(scope, volume, None).await,
         VolumeAction::GiveUp(volume) => remove(scope, volume, Some(&volume.version)).await,
@@ -45,7 +45,7 @@ pub async fn act(scope: &Scope<'_>, action: &VolumeAction) -> Result {
                 label::MEMBER_ID: to.to_string(),
                 label::INCARNATION: to.incarnation().to_string(),
             }));
-            change_claim(scope, "volume handed on", volume, change).await
+            change_claim(scope, "reassign PVC", volume, change).await
         }
     }
 }
@@ -62,7 +62,7 @@ async fn change_claim(
 
 async fn remove(scope: &Scope<'_>, volume: &Seen, version: Option<&str>) -> Result {
     let (namespace, name) = (scope.namespace, name(scope, volume.member));
-    let deleted = namespace.delete::<Claim>("volume deleted", &name, &volume.uid, version);
+    let deleted = namespace.delete::<Claim>("delete PVC", &name, &volume.uid, version);
     deleted.await
 }
 
@@ -78,7 +78,7 @@ pub fn name(scope: &Scope<'_>, member: MemberId) -> String {
 /// Enlarges a volume. A refusal is remembered instead of returned, because the plan decides when to try again.
 async fn grow(scope: &Scope<'_>, volume: &Seen, size: &str) -> Result {
     let change = json!({ "spec": { "resources": { "requests": { "storage": size } } } });
-    let grown = change_claim(scope, "volume grown", volume, change).await;
+    let grown = change_claim(scope, "expand PVC", volume, change).await;
     let refusal = grown.as_ref().err().and_then(Error::answer);
     let Some(answer) = refusal.filter(|it| it.is_forbidden() || it.is_invalid()) else {
         return grown;
@@ -89,7 +89,7 @@ async fn grow(scope: &Scope<'_>, volume: &Seen, size: &str) -> Result {
         at: Timestamp::now(),
     };
     let (member, words) = (short(volume.member), &refused.words);
-    warn!(member, words, "volume not grown");
+    warn!(member, words, "failed to expand PVC");
     scope.held(|held| held.answers.refused_growth.insert(volume.member, refused));
     Ok(())
 }
@@ -97,15 +97,15 @@ async fn grow(scope: &Scope<'_>, volume: &Seen, size: &str) -> Result {
 /// Labels the claim as the volume of `member`. The claim may have no labels of ours yet, so it is read here,
 /// and not watched before. A claim that a living cluster uses is refused.
 async fn take(scope: &Scope<'_>, claim: &str, member: MemberId) -> Result {
-    let doing = "claim taken";
+    let doing = "adopt PVC";
     let unfit = |why: &str| Error::ClaimUnfit {
         claim: claim.to_owned(),
         why: why.to_owned(),
     };
     let found = scope.namespace.metadata::<Claim>(doing, claim).await?;
-    let meta = found.ok_or_else(|| unfit("it is not there"))?;
+    let meta = found.ok_or_else(|| unfit("PVC not found"))?;
     if meta.deletion_timestamp.is_some() {
-        return Err(unfit("it is being deleted"));
+        return Err(unfit("the PVC is being deleted"));
     }
     if is_taken(&meta) && label_of(&meta, label::CLUSTER_ID) == Some(scope.uid()) {
         return Ok(());
@@ -115,7 +115,9 @@ async fn take(scope: &Scope<'_>, claim: &str, member: MemberId) -> Result {
     if let Some(user) = user {
         let found = scope.namespace.metadata::<TaskStoreCluster>(doing, user);
         if found.await?.is_some() {
-            return Err(unfit(&format!("the TaskStoreCluster {user} uses it")));
+            return Err(unfit(&format!(
+                "the PVC is in use by TaskStoreCluster {user}"
+            )));
         }
     }
     let mut labels = json!(resources::member_labels(scope.cluster, scope.uid(), member));
@@ -131,7 +133,7 @@ async fn take(scope: &Scope<'_>, claim: &str, member: MemberId) -> Result {
 /// would ask for votes that nobody gives it. Members on exchanged volumes may have lost acknowledged entries,
 /// and could elect each other.
 pub async fn recheck(scope: &Scope<'_>, member: MemberId, uid: &str) -> Result {
-    let doing = "volume read again";
+    let doing = "recheck PVC";
     let found = scope.namespace.get(doing, &name(scope, member)).await?;
     let volume = found.as_ref().and_then(|claim| read(claim, ""));
     let volume = volume.filter(|it| it.uid == uid && it.member == member && it.is_in_use());

@@ -16,7 +16,7 @@ use operator::plugin::{Place, plan, restart, status, switchover};
     name = "kubectl-taskstore",
     bin_name = "kubectl taskstore",
     version,
-    about = "Looks at a TaskStoreCluster, hands over its leadership and restarts it"
+    about = "Inspect and operate a TaskStoreCluster: status, reconcile plan, switchover and rolling restart"
 )]
 struct Cli {
     #[command(flatten)]
@@ -25,39 +25,44 @@ struct Cli {
     command: Command,
 }
 
-/// The cluster to query. What is not given here defaults to what kubectl would use.
+/// Connection options. Defaults are the same as kubectl's.
 #[derive(Args)]
 struct At {
-    /// Path of the kubeconfig. Default: the one that kubectl uses.
+    /// Path to the kubeconfig file. Default: the one kubectl uses.
     #[arg(long, global = true)]
     kubeconfig: Option<PathBuf>,
-    /// Context of the kubeconfig. Default: the current one.
+    /// Kubeconfig context. Default: the current context.
     #[arg(long, global = true)]
     context: Option<String>,
-    /// Namespace of the cluster. Default: the one of the context.
+    /// Namespace of the cluster. Default: the context's namespace.
     #[arg(long, short, global = true)]
     namespace: Option<String>,
 }
 
 #[derive(Subcommand)]
 enum Command {
-    /// Shows the members, the operation in flight and what it waits for. Needs `get` on the cluster. With the
-    /// rights that `switchover` needs, it also shows how far members are behind.
+    /// Show members, conditions and the operation in progress.
+    ///
+    /// Needs `get` on the cluster. With the permissions of `switchover`, also shows replication lag.
     Status { cluster: String },
-    /// Shows what the operator would do next and what it waits for. Changes nothing. Needs the rights of
-    /// `switchover`, and `list` on the namespace's pods, persistent volume claims, services, service
-    /// accounts, disruption budgets, backups and restores.
+    /// Show what the next reconcile would do, without changing anything.
+    ///
+    /// Needs the permissions of `switchover`, and `list` on pods, PVCs, Services, ServiceAccounts,
+    /// PodDisruptionBudgets, backups and restores in the namespace.
     Plan { cluster: String },
-    /// Asks the leader to hand over to another voter. Needs `get` on the Secret CLUSTER-ca, which gives full
-    /// control over the store's members, and `get` and `create` on pods/portforward.
+    /// Transfer Raft leadership to another voter (planned failover).
+    ///
+    /// Needs `get` on the Secret CLUSTER-ca, which gives full control over the store's members, and `get` and `create`
+    /// on pods/portforward.
     Switchover {
         cluster: String,
-        /// The next leader: m2, or the name of its pod. Default: the voter with the most complete log.
+        /// The new leader: a member such as m2, or its pod name. Default: the most up-to-date voter.
         #[arg(long)]
         to: Option<String>,
     },
-    /// Restarts all members, one at a time and the leader last, by a new `spec.restartedAt`. Returns at once.
-    /// Needs `get` and `patch` on the cluster.
+    /// Start a rolling restart of all members, leader last.
+    ///
+    /// Sets `spec.restartedAt` and returns immediately. Needs `get` and `patch` on the cluster.
     Restart { cluster: String },
 }
 
@@ -97,7 +102,7 @@ async fn config(at: &At) -> anyhow::Result<Config> {
     if at.kubeconfig.is_none() && at.context.is_none() {
         return Config::infer()
             .await
-            .context("no kubeconfig and not in a cluster");
+            .context("no kubeconfig or in-cluster configuration found");
     }
     let found = match &at.kubeconfig {
         Some(path) => Kubeconfig::read_from(path)?,

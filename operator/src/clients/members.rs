@@ -1,9 +1,9 @@
 //! Holds the status streams to members, and makes admin calls over the same connections.
 //!
 //! ```text
-//!  Watching ──dial──▶ stream ──report flips──▶ wake the reconcile of its cluster
-//!     ▲                 │
-//!     └── backoff ◀─────┘ ended, or no sign of life for SILENCE_MAX
+//!  watched ──dial──▶ stream ──report changes──▶ reconcile its cluster
+//!     ▲                │
+//!     └── backoff ◀────┘ closed, or silent for SILENCE_MAX
 //! ```
 //!
 //! Each pass decides which members are watched: the leader alone, or all of them while there is no leader.
@@ -147,7 +147,7 @@ impl Members {
             let before = cluster.known.insert(member, now.clone());
             let is_news = is_first || before.as_ref() != Some(&now);
             if is_news {
-                debug!(%member, ?before, ?now, "member news");
+                debug!(%member, ?before, ?now, "member status changed");
             }
             is_news
         };
@@ -176,7 +176,7 @@ async fn follow(members: Arc<Members>, key: Key, member: MemberId, target: Targe
             Err(error) => Err(error),
         };
         if let Err(error) = ended {
-            debug!(address = %target.address, %error, "member not heard");
+            debug!(address = %target.address, %error, "member status stream failed");
         }
         members.lost(&key, member).await;
         failures = failures.saturating_add(1);

@@ -148,7 +148,7 @@ impl Asked {
             end_shipping(&others, &tls).await;
             let stream = within(OPEN_TIMEOUT, client.ship_log(request)).await?;
             follow(stream.into_inner(), &told).await?;
-            let words = "the member has stopped shipping the log";
+            let words = "the member stopped shipping the log";
             Err(Status::unavailable(words))
         });
     }
@@ -255,7 +255,7 @@ async fn written(
             under_way => told.news(under_way).await,
         }
     }
-    let words = "the member has stopped writing the backup";
+    let words = "the member stopped writing the backup";
     Err(Status::unavailable(words))
 }
 

@@ -46,10 +46,12 @@ impl SignerClient {
             *known = match answer.unwrap_or(Err(Error::TimedOut { doing: KEYS })) {
                 Ok(issuer) => Signer::Known { issuer, asked: now },
                 Err(error) => {
-                    warn!(%error, "the issuer of ServiceAccount tokens is not known");
+                    warn!(%error, "failed to discover the ServiceAccount token issuer");
                     let why = match error.is_refusal() {
                         true => {
-                            format!("{error}; the ClusterRoleBinding {BINDING} gives the right")
+                            format!(
+                                "{error}; the ClusterRoleBinding {BINDING} grants this permission"
+                            )
                         }
                         false => error.to_string(),
                     };
@@ -67,7 +69,7 @@ impl SignerClient {
 }
 
 async fn ask(client: &Client) -> Result<Issuer, Error> {
-    let get = |path| Request::get(path).body(Vec::new()).expect("a good path");
+    let get = |path| Request::get(path).body(Vec::new()).expect("a valid path");
     let about = client.request::<Configuration>(get(ISSUER)).await;
     let keys = client.request_text(get(KEYS)).await;
     Ok(Issuer {

@@ -25,7 +25,7 @@ pub fn plan(draft: &mut Draft<'_>) {
         }),
         (Some(min_available), None) => draft.act(ObjectAction::CreateBudget { min_available }),
         (Some(_), Some(budget)) if budget.object.owner == Owner::Other => {
-            draft.wait(Waiting::EarlierObjects(vec!["disruption budget".into()]));
+            draft.wait(Waiting::EarlierObjects(vec!["PodDisruptionBudget".into()]));
         }
         (Some(min_available), Some(budget))
             if budget.min_available != min_available

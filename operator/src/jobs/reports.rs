@@ -66,24 +66,25 @@ pub struct Rotating {
 impl Rotating {
     pub fn words(&self) -> String {
         let words = match self.step {
-            RotationStep::OldSigns => "the next one is trusted, and will sign",
-            RotationStep::NewSigns => {
-                "the next one signs, and the last one will be trusted no more"
-            }
+            RotationStep::OldSigns => "the new CA is trusted and will start signing",
+            RotationStep::NewSigns => "the new CA is signing and the old CA will be removed",
         };
         let mut waits = Vec::new();
         if !self.unheard.is_empty() {
-            waits.push(format!("{} can be asked", list(&self.unheard)));
+            waits.push(format!("{} can be reached", list(&self.unheard)));
         }
         if !self.behind.is_empty() {
-            waits.push(format!("it is loaded by {}", list(&self.behind)));
+            waits.push(format!("the bundle is loaded by {}", list(&self.behind)));
         }
         if let Some(until) = self.clients_until {
-            waits.push(format!("clients had time to read it, at {}", clock(until)));
+            waits.push(format!(
+                "the overlap period for clients ends at {}",
+                clock(until)
+            ));
         }
         let once = if waits.is_empty() { "" } else { " once " };
         format!(
-            "the cluster's CA is being replaced: {words}{once}{}",
+            "CA rotation in progress: {words}{once}{}",
             waits.join(", and ")
         )
     }
@@ -94,37 +95,37 @@ rows! {
     #[derive(Clone, Debug, PartialEq, Eq)]
     Ruled, told -> (Reason, String) {
         /// The spec has no rules, and neither has the store.
-        Open => (Reason::RulesCount, "everybody may do everything".into());
+        Open => (Reason::RulesCount, "authorization is disabled".into());
 
-        Counts => (Reason::RulesCount, "the store follows the rules of spec.access".into());
+        Counts => (Reason::RulesCount, "the rules in spec.access are in effect".into());
 
         TooEarly { level: u32, needed: u32 } => (Reason::RulesTooEarly, format!(
-            "everybody may still do everything: rules count from feature level {needed} on, and the store runs at \
-             {level} until every member has an image that knows more",
+            "authorization is not enforced yet: access rules need feature level {needed}, and the store stays at \
+             {level} until every member runs a newer image",
         ));
 
         Refused(words: String) => (Reason::RulesRefused, format!(
-            "spec.access: {words}; the last good rules count until that is corrected",
+            "spec.access: {words}; the last valid rules stay in effect until this is fixed",
         ));
 
         /// Containers beside these members get their token with another pod. Until then the store keeps its last rules.
         WaitForPods(members: Vec<MemberId>) => (Reason::RulesWaitForPods, format!(
-            "spec.access counts once the containers beside {} have a token, which they get with another pod",
+            "spec.access takes effect once the pods of {} are recreated with a token for their app containers",
             list(members),
         ));
 
         /// The Secret with the tokens of callers is missing or wrong.
         Tokens(name: String, state: ClientSecret) => match state {
             ClientSecret::Invalid(what) =>
-                (Reason::SecretInvalid, format!("the Secret {name} that spec.access names is wrong: {what}")),
+                (Reason::SecretInvalid, format!("Secret {name} referenced by spec.access is invalid: {what}")),
             ClientSecret::Missing | ClientSecret::Good => (Reason::SecretMissing, format!(
-                "the Secret {name} that spec.access names is not there, so nobody is let in with one of its tokens",
+                "Secret {name} referenced by spec.access was not found, so its tokens are rejected",
             )),
         };
 
         KeysUnread(words: String) => (Reason::KeysUnread, format!(
-            "the operator cannot read who signs the tokens of ServiceAccounts, so new ones may be refused, and a key \
-             that you revoke may count until it can: {words}",
+            "cannot fetch the ServiceAccount token signing keys (JWKS); until this is fixed, new tokens may be \
+             rejected and revoked keys may stay valid: {words}",
         ));
     }
 }

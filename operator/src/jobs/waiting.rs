@@ -29,66 +29,65 @@ rows! {
     #[derive(Clone, Debug, PartialEq, Eq)]
     Waiting, told -> Told {
         Paused =>
-            wait(Reason::PausedBySpec, "spec.paused is set; nothing is changed until it is taken back");
+            wait(Reason::PausedBySpec, "spec.paused is set; reconciliation is suspended until it is unset");
 
         EarlierObjects(names: Vec<String>) => wait(Reason::WaitingForPodDeletion, format!(
-            "objects of an earlier cluster of this name are still being removed: {}", names.join(", "),
+            "waiting for objects of a previous cluster with this name to be deleted: {}", names.join(", "),
         ));
 
         VolumesOfSeveralClusters(ids: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
-            "volumes of several clusters carry this name ({}); label those that are not wanted with \
-             taskstore.dev/retired=true or delete them", ids.join(", "),
+            "found PVCs of several clusters with this name ({}); label the unwanted ones taskstore.dev/retired=true \
+             or delete them", ids.join(", "),
         ));
 
         VolumesBeforeRestore(names: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
-            "an earlier cluster of this name has left its store ({}); the restore begins once those volumes are \
-             labelled taskstore.dev/retired=true, or deleted", names.join(", "),
+            "found PVCs of a previous cluster with this name ({}); the restore starts once they are labelled \
+             taskstore.dev/retired=true or deleted", names.join(", "),
         ));
 
         VolumesBeforeClaims(names: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
-            "an earlier cluster of this name has left volumes that spec.recovery.fromClaims does not name ({}): take \
-             the field back to adopt them, or name them too, or label them taskstore.dev/retired=true",
+            "found PVCs of a previous cluster with this name that are not in spec.recovery.fromClaims ({}): remove \
+             the field to adopt them, add them to it, or label them taskstore.dev/retired=true",
             names.join(", "),
         ));
 
         ClaimUnusable { claim: String, what: String } => wait(Reason::AdoptionBlocked, format!(
-            "the store cannot begin with the claim {claim}: {what}; to go on without it, take it off \
-             spec.recovery.fromClaims",
+            "cannot recover from PVC {claim}: {what}; remove it from spec.recovery.fromClaims to continue without it",
         ));
 
         ClaimsOfSeveralStores(ids: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
-            "the claims in spec.recovery.fromClaims hold several stores ({}): name those of one", ids.join(", "),
+            "the PVCs in spec.recovery.fromClaims belong to several stores ({}): list the PVCs of only one", ids.join(", "),
         ));
 
         /// Claims that can be named to begin with, because no quorum of their members can start on them.
         ClaimsToName(claims: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
-            "if nothing more comes back, set spec.recovery.fromClaims to [{}]: then a new incarnation begins with the \
-             volume whose log reaches furthest, without what only other volumes had", claims.join(", "),
+            "if no other PVC can be recovered, set spec.recovery.fromClaims to [{}]: a new incarnation then starts \
+             from the volume with the most recent log, and writes that only other volumes had are lost", claims.join(", "),
         ));
 
         LostStatusWithoutLeader => wait(Reason::AdoptionBlocked,
-            "status was lost, and no member that runs on the existing volumes leads; waiting for a leader to say who \
-             belongs to this cluster; when none can come, deleting the pods lets the volumes be read instead",
+            "the status was lost and the running members have no leader; waiting for a leader to report the \
+             membership; if none can be elected, delete the pods so that the volumes are inspected instead",
         );
 
         Inspection(members: Vec<MemberId>) => wait(Reason::WaitingForMembers, format!(
-            "existing volumes are being read: {}; a volume that is lost for good is left out once it is deleted or \
-             labelled taskstore.dev/retired=true", list(members),
+            "inspecting existing volumes: {}; to skip a permanently lost volume, delete its PVC or label it \
+             taskstore.dev/retired=true", list(members),
         ));
 
         AdoptionQuorum(voters: BTreeSet<MemberId>, present: usize, needed: usize) =>
             wait(Reason::AdoptionBlocked, format!(
-                "only {present} undamaged volumes of the last configuration ({}) are present, {needed} are needed",
+                "only {present} intact volumes of the last membership ({}) were found, and quorum needs {needed}",
                 list(voters),
             ));
 
         NothingToAdopt => wait(Reason::AdoptionBlocked,
-            "existing volumes were formatted but hold no configuration, and not all of a first set are present; delete \
-             them to start anew",
+            "the existing volumes are formatted but were never initialized, and some are missing; delete their PVCs \
+             to start over",
         );
 
         PodsGone(members: Vec<MemberId>) => wait(Reason::WaitingForPodDeletion, format!(
-            "waiting for earlier pods to be gone: {}", list(members),
+            "waiting for old pods to terminate: {}", list(members),
         ));
 
         PodsStarting(members: Vec<MemberId>, trouble: Option<String>) => {
@@ -103,14 +102,14 @@ rows! {
             lacks_node: bool
         } => {
             let missing = match lacks_node {
-                true => "; spec.scheduling.spread is Required: add a node, because each member needs one without another",
+                true => "; spec.scheduling.spread is Required, so each member needs its own node: add a node",
                 false => "",
             };
             wait(Reason::WaitingForPods, format!("pods cannot be scheduled: {}: {trouble}{missing}", list(members)))
         };
 
         FailedPodPause(member: MemberId) => wait(Reason::WaitingForPods, format!(
-            "the pod of {} ended right after its start; it is made again in a moment", short(*member),
+            "the pod of {} terminated right after starting; recreating it shortly", short(*member),
         ));
 
         Reports(members: Vec<MemberId>) => wait(Reason::WaitingForMembers, format!(
@@ -118,118 +117,118 @@ rows! {
         ));
 
         VolumeLost(member: MemberId) => harm(Reason::VolumeLost, format!(
-            "the volume of {} is gone, empty or another one; an id never gets a second volume", short(*member),
+            "the volume of {} is missing, empty or was replaced; a member ID is never reused with a new volume", short(*member),
         ));
 
         /// The claims of these members are others than before, and nobody leads. A backup tool may have restored them.
         VolumesExchanged(members: Vec<MemberId>) => harm(Reason::VolumeLost, format!(
-            "the claims of {} are others than before, and no member starts on them by itself; to begin a new store with \
-             their volumes, delete this cluster while spec.storage.whenDeleted is Retain, and create it again with the \
-             claims in spec.recovery.fromClaims", list(members),
+            "the PVCs of {} were recreated, and members do not start on them automatically; to recover from these \
+             volumes, delete this cluster with spec.storage.whenDeleted set to Retain, then recreate it with the PVCs \
+             in spec.recovery.fromClaims", list(members),
         ));
 
         VolumesGoing(members: Vec<MemberId>) => wait(Reason::VolumeLost, format!(
-            "somebody has deleted the claims of {}, whose volumes go as soon as their pods end: none is ended by the \
-             operator; with three members or more delete the pod of one, and of the next once its successor has caught \
-             up, else scale out first", list(members),
+            "the PVCs of {} are terminating and will be lost when their pods stop, so the operator will not stop \
+             them; with three or more members, delete one pod at a time and wait for its replacement to catch up; \
+             otherwise scale out first", list(members),
         ));
 
         KeptAwake(members: Vec<MemberId>) => harm(Reason::VolumeLost, format!(
-            "the cluster does not go to sleep: somebody has deleted the claims of {}, whose volumes go as soon as \
-             their pods end; take spec.hibernated back, and the members can be replaced", list(members),
+            "cannot hibernate: the PVCs of {} are terminating and would be lost when their pods stop; unset \
+             spec.hibernated so that these members can be replaced", list(members),
         ));
 
         Damaged(member: MemberId, what: String) =>
-            harm(Reason::MemberDamaged, format!("{} refuses its disk: {what}", short(*member)));
+            harm(Reason::MemberDamaged, format!("{} cannot use its disk: {what}", short(*member)));
 
         TooOld(members: Vec<MemberId>, known: u32, needed: u32) => harm(Reason::MemberTooOld, format!(
-            "{} cannot start: the image knows feature levels up to {known}, and the store runs at {needed}; nothing \
-             is wrong with the volume, and an image that knows the level goes on from there", list(members),
+            "{} cannot start: the image supports feature levels up to {known}, but the store is at {needed}; the \
+             volume is intact, so use a newer image", list(members),
         ));
 
         VolumeRetired(member: MemberId) => harm(Reason::VolumeRetired, format!(
-            "the volume of {} is labelled taskstore.dev/retired while {0} belongs to the store; its pod is not made \
-             again until the label is taken off", short(*member),
+            "the PVC of {} is labelled taskstore.dev/retired, but {0} is still a member; its pod is not recreated \
+             until the label is removed", short(*member),
         ));
 
         /// A Secret that the spec names for the client port is missing or useless.
         ClientSecret(name: String, state: ClientSecret) => wait(Reason::WaitingForCertificates, match state {
             ClientSecret::Missing => {
-                format!("the Secret {name} that spec.tls names is not there; no member can start without it")
+                format!("Secret {name} referenced by spec.tls was not found; members cannot start without it")
             }
-            ClientSecret::Invalid(what) => format!("the Secret {name} that spec.tls names is of no use: {what}"),
-            ClientSecret::Good => format!("the Secret {name} is good"),
+            ClientSecret::Invalid(what) => format!("Secret {name} referenced by spec.tls is invalid: {what}"),
+            ClientSecret::Good => format!("Secret {name} is valid"),
         });
 
         Leader => wait(Reason::WaitingForLeader, "waiting for a leader");
 
-        Initialized => wait(Reason::WaitingForLeader, "initialize was called; waiting for the first leader");
+        Initialized => wait(Reason::WaitingForLeader, "initialized; waiting for the first leader election");
 
         CatchUp(members: Vec<MemberId>) => wait(Reason::WaitingForCatchUp, format!(
             "waiting for new members to catch up: {}", list(members),
         ));
 
         HandOver { from: MemberId, to: MemberId } => wait(Reason::WaitingForHandOver, format!(
-            "{} leads and is about to go; handing over to {}", short(*from), short(*to),
+            "transferring leadership from {} to {} before it stops", short(*from), short(*to),
         ));
 
         NoSuccessor(leader: MemberId) => wait(Reason::WaitingForHandOver, format!(
-            "{} leads and is about to go, and no remaining member is caught up to take over", short(*leader),
+            "leader {} is about to stop, but no remaining voter is caught up enough to take over", short(*leader),
         ));
 
         Rejoin(member: MemberId) => wait(Reason::WaitingForCatchUp, format!(
-            "waiting for {} to be Ready and caught up with the changed spec", short(*member),
+            "waiting for {} to be Ready and caught up after its update", short(*member),
         ));
 
         App(member: MemberId, trouble: String, until: Timestamp) => wait(Reason::WaitingForPods, format!(
-            "waiting for the containers beside {} to be Ready with the changed spec, at most until {}: {trouble}",
+            "waiting for the app containers of {} to be Ready after their update, until {} at the latest: {trouble}",
             short(*member), clock(*until),
         ));
 
         TurnBlocked { next: MemberId, by: Vec<MemberId> } => wait(Reason::WaitingForMembers, format!(
-            "{} takes the changed spec once all other voters are alive, caught up and Ready; waiting for {}",
+            "{} will be updated once all other voters are reachable, caught up and Ready; waiting for {}",
             short(*next), list(by),
         ));
 
         Turns(members: Vec<MemberId>) => wait(Reason::RollingOut, format!(
-            "members that take the changed spec after that, one at a time: {}", list(members),
+            "still to be updated, one at a time: {}", list(members),
         ));
 
         QuorumForRemoval { alive: usize, needed: usize } => wait(Reason::WaitingForQuorum, format!(
-            "only {alive} of the members that would remain are alive, {needed} are needed",
+            "only {alive} of the remaining members are reachable, and quorum needs {needed}",
         ));
 
         VotersDown(members: Vec<MemberId>) => wait(Reason::WaitingForMembers, format!(
-            "voters are down or not Ready: {}; evictions wait until they are back", list(members),
+            "voters are down or not Ready: {}; evictions are blocked until they recover", list(members),
         ));
 
         ReplacementPause { member: MemberId, at: Timestamp } => wait(Reason::WaitingForReplacement, format!(
-            "{} is replaced at {}, unless it is well again before", short(*member), clock(*at),
+            "{} will be replaced at {} unless it recovers first", short(*member), clock(*at),
         ));
 
         ReplacementLimit { member: MemberId, max: i32, at: Timestamp } => wait(Reason::ReplacementLimit, format!(
-            "{} is to be replaced, and as many replacements as spec.replacement.maxPerHour allows ({max}) began within \
-             the last hour; it is replaced at {}, unless it is well again before", short(*member), clock(*at),
+            "{} needs to be replaced, but spec.replacement.maxPerHour ({max}) has been reached; it will be replaced \
+             at {} unless it recovers first", short(*member), clock(*at),
         ));
 
         NothingToReplaceFrom(member: MemberId) => wait(Reason::NothingToReplaceFrom, format!(
-            "{} is the only voter: there is no other to replace it from", short(*member),
+            "{} is the only voter, so there is no replica to rebuild it from", short(*member),
         ));
 
         /// `void` is the nonce that the spec carries instead.
         Acknowledgement(source: MemberId, nonce: String, void: Option<String>) => {
             let given = void.as_ref().map_or(String::new(), |void| {
-                format!("; what it carries now ({void}) is about another situation")
+                format!("; the current value ({void}) does not match")
             });
             wait(Reason::WaitingForAcknowledgement, format!(
-                "a majority of voters is lost; nothing is done about it unless spec.recovery.acknowledge is set to \
-                 {nonce}: then the store goes on from {} alone, without what status.recovery.lossBound says{given}",
+                "quorum is lost; to force a recovery, set spec.recovery.acknowledge to {nonce}: the store then \
+                 restarts from {} alone and may lose the writes described in status.recovery.lossBound{given}",
                 short(*source),
             ))
         };
 
         Incarnations(member: MemberId) => wait(Reason::Recovering, format!(
-            "{} asks the bucket which incarnations were taken", short(*member),
+            "{} is checking the bucket for incarnations already in use", short(*member),
         ));
 
         /// Pods of the lost incarnation whose end nobody confirms.
@@ -237,23 +236,23 @@ rows! {
             let ids = members.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
             wait(Reason::WaitingForPodDeletion, match members.contains(source) {
                 true => format!(
-                    "the store is to go on from {}, whose own pod is not gone; take back spec.recovery.acknowledge to \
-                     choose anew", short(*source),
+                    "the store will recover from {}, but its pod has not terminated; unset spec.recovery.acknowledge \
+                     to choose again", short(*source),
                 ),
                 false => format!(
-                    "nobody confirms that the pods of {} are gone: delete their nodes, or list {ids} in \
-                     spec.recovery.acceptUnconfirmed; they may still serve whoever reaches them", list(members),
+                    "cannot confirm that the pods of {} have terminated: delete their nodes, or list {ids} in \
+                     spec.recovery.acceptUnconfirmed; they may still be serving clients that can reach them", list(members),
                 ),
             })
         };
 
         Rewrite(from: MemberId) =>
-            wait(Reason::Recovering, format!("the volume of {} is being rewritten", short(*from)));
+            wait(Reason::Recovering, format!("rewriting the volume of {} for the new incarnation", short(*from)));
 
         RestoreOrder { name: String, has_ended: bool } => wait(Reason::WaitingForRestore, match has_ended {
-            false => format!("the cluster begins with what the TaskStoreRestore {name} has ordered; waiting for it"),
+            false => format!("waiting for TaskStoreRestore {name}, which provides the cluster's initial data"),
             true => format!(
-                "the TaskStoreRestore {name} has failed or was for another cluster; delete this one and order another \
+                "TaskStoreRestore {name} failed or belongs to another cluster; delete this cluster and create a new \
                  restore",
             ),
         });
@@ -264,13 +263,14 @@ rows! {
             let words = match filled {
                 Some(Filled::Refused(words)) => format!("nothing was restored: {words}"),
                 Some(Filled::Reading { percent: 100 }) =>
-                    format!("{member} has read the backup, and goes through the log behind it"),
+                    format!("{member} has restored the backup and is replaying the log"),
                 Some(Filled::Reading { percent }) =>
-                    format!("{member} reads the bucket into its volume, {percent} % so far"),
-                Some(Filled::Failing(words)) => format!("{member} tries again to read the bucket: {words}"),
+                    format!("{member} is restoring from the bucket: {percent}%"),
+                Some(Filled::Failing(words)) => format!("{member} is retrying to read the bucket: {words}"),
                 Some(Filled::Outlived(highest)) =>
-                    format!("{member} makes way for one above incarnation {highest}, which the bucket knows of"),
-                Some(Filled::Done { .. }) | None => format!("{member} fills its volume from the bucket"),
+                    format!("the bucket already has incarnation {highest}; replacing {member} with a member of a \
+                        higher one"),
+                Some(Filled::Done { .. }) | None => format!("{member} is restoring from the bucket"),
             };
             let is_refused = matches!(filled, Some(Filled::Refused(_)));
             wait(if is_refused { Reason::RestoreRefused } else { Reason::Restoring }, words)
@@ -278,31 +278,31 @@ rows! {
 
         /// A member is to be fenced, and no other voter could lead.
         Successor(member: MemberId) => wait(Reason::WaitingForSuccessor, format!(
-            "{} is fenced once another voter is alive and caught up that spec.fenced does not name", short(*member),
+            "{} will be fenced once another voter that is not in spec.fenced is reachable and caught up", short(*member),
         ));
 
         VolumesGrowing(members: Vec<MemberId>) => wait(Reason::WaitingForVolumes, format!(
-            "waiting for the volumes of {} to grow", list(members),
+            "waiting for the PVCs of {} to expand", list(members),
         ));
 
         GrowthRefused { members: Vec<MemberId>, words: String, way_out: WayOut } => {
             let otherwise = way_out.words();
             harm(Reason::VolumeGrowthRefused, format!(
-                "the volumes of {} stay as large as they are: {words}; let the storage class expand volumes, or \
+                "cannot expand the PVCs of {}: {words}; enable allowVolumeExpansion on the storage class, or \
                  {otherwise}", list(members),
             ))
         };
 
         Budget => wait(Reason::WaitingForBudget,
-            "waiting for the status of the disruption budget to show the pods as they are now",
+            "waiting for the PodDisruptionBudget status to reflect the current pods",
         );
 
         Evictions => wait(Reason::WaitingForEvictions,
-            "waiting for evictions that were granted before the budget closed",
+            "waiting for evictions that were admitted before the PodDisruptionBudget blocked them",
         );
 
         JointConfiguration =>
-            wait(Reason::WaitingForMembership, "a half-done configuration change is being finished");
+            wait(Reason::WaitingForMembership, "completing an interrupted membership change");
     }
 }
 
@@ -312,11 +312,11 @@ rows! {
     WayOut, words -> &'static str {
         /// Any one member can be had again from the others.
         Successors =>
-            "delete the claim and the pod of one member, and of the next once its successor has caught up: successors \
+            "delete the PVC and pod of one member at a time and wait for its replacement to catch up: replacements \
              get volumes of the new size";
-        ScaleOut => "scale out to 3 first: here is the only copy of the store";
+        ScaleOut => "scale out to 3 first, because this is the only copy of the data";
         /// The volume holds nothing yet that the bucket lacks.
-        Order => "delete the cluster and order the restore again with a larger storage.size";
+        Order => "delete the cluster and restore again with a larger storage.size";
     }
 }
 

@@ -91,10 +91,13 @@ impl Candidate {
         });
         let time_left = time_left.max(Duration::from_millis(1));
         let outcome = tokio::time::timeout(time_left, self.look_and_write(started)).await;
-        let outcome = outcome.map_err(|_| "no answer in time".to_owned());
+        let outcome = outcome.map_err(|_| "timed out".to_owned());
         let outcome = outcome.and_then(|done| done.map_err(|error| error.to_string()));
         let held = outcome.unwrap_or_else(|error| {
-            warn!(error, "lease not renewed");
+            warn!(
+                error,
+                "failed to acquire or renew the leader election lease"
+            );
             self.renewed_at
                 .is_some_and(|at| at.elapsed() < RENEW_DEADLINE)
         });
@@ -170,8 +173,8 @@ impl Candidate {
         let written = self.leases.replace(name, &how, &released);
         match tokio::time::timeout(RETRY_EVERY, written).await {
             Ok(Ok(_)) => info!("lease released"),
-            Ok(Err(error)) => warn!(%error, "lease not released, it runs out by itself"),
-            Err(_) => warn!("lease not released in time, it runs out by itself"),
+            Ok(Err(error)) => warn!(%error, "failed to release the lease; it will expire"),
+            Err(_) => warn!("timed out releasing the lease; it will expire"),
         }
     }
 }

@@ -68,14 +68,13 @@ fn conditions(encoder: &mut DescriptorEncoder<'_>, all: &[Arc<TaskStoreCluster>]
         }
     }
     let counts = counts.into_iter().map(|(it, count)| (labels(it), count));
-    let help = "Clusters by what their conditions say";
+    let help = "Clusters, by condition, status and reason";
     gauges(encoder, ("clusters", help, None), counts)?;
 
     let worst = troubles.iter().take(NAMED_MAX);
     let worst =
         worst.flat_map(|(all, key)| all.iter().map(|it| ((named(key), labels(*it)), 1_i64)));
-    let help =
-        "1 for each condition of a cluster that a person should know of; 100 clusters at most";
+    let help = "1 for each cluster condition that needs attention; limited to 100 clusters";
     gauges(encoder, ("cluster_trouble", help, None), worst)
 }
 
@@ -89,14 +88,15 @@ fn loss_windows(encoder: &mut DescriptorEncoder<'_>, windows: BTreeSet<Window>) 
         (shipping(is_shipped), seconds)
     });
     let unit = Some(&Unit::Seconds);
-    let help = "Age of the newest state that a restore could reach, for the cluster where it is oldest, with \
-                and without log shipping";
+    let help = "Largest data loss window (RPO) of any cluster, with and without log shipping: the age of its newest \
+        restorable state";
     gauges(encoder, ("data_loss_window", help, unit), longest)?;
 
     let oldest = windows.iter().take(NAMED_MAX);
     let oldest = oldest
         .map(|(age, key, is_shipped)| ((named(key), shipping(*is_shipped)), age.0.as_secs_f64()));
-    let help = "Age of the newest state of a cluster that a restore could reach; the 100 oldest";
+    let help = "Data loss window (RPO) of a cluster: the age of its newest restorable state; limited to the 100 \
+        largest";
     gauges(encoder, ("cluster_data_loss_window", help, unit), oldest)
 }
 

@@ -80,7 +80,7 @@ pub fn app(
 
 fn trouble(container: Option<&ContainerStatus>, is_replaced: bool) -> Option<String> {
     match container {
-        None => Some("was not started".into()),
+        None => Some("has not started".into()),
         Some(_) if is_replaced => Some("still runs the previous image".into()),
         Some(known) if known.ready => None,
         // The message is left out, because it counts the seconds of a back-off and would change status all

@@ -60,7 +60,7 @@ pub fn drill(pod: &core::Pod, cluster_uid: &str) -> Option<DrillPod> {
     let pending =
         matches!(phase, None | Some("Pending")).then(|| match trouble_of(&status, CONTAINER) {
             Some(trouble) => trouble.words().to_owned(),
-            None => "it has not started yet".to_owned(),
+            None => "no reason reported".to_owned(),
         });
     let end = matches!(phase, Some("Succeeded" | "Failed"));
     Some(DrillPod {
@@ -101,7 +101,7 @@ fn ended(about: &str, created: Option<&Time>, status: &core::PodStatus) -> Drill
         None => {
             let reason = ended.and_then(|ended| ended.reason.as_deref());
             let reason = reason.or(status.reason.as_deref()).unwrap_or("no reason");
-            drill.message = Some(format!("it was killed: {reason}"));
+            drill.message = Some(format!("the pod was killed: {reason}"));
         }
     }
     drill

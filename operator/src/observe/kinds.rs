@@ -36,15 +36,14 @@ pub struct Packed<K>(Arc<[u8]>, PhantomData<fn() -> K>);
 
 impl<K: Serialize> From<K> for Packed<K> {
     fn from(object: K) -> Self {
-        let text =
-            serde_json::to_vec(&object).expect("an object of Kubernetes is always valid JSON");
+        let text = serde_json::to_vec(&object).expect("Kubernetes objects serialize to JSON");
         Self(text.into(), PhantomData)
     }
 }
 
 impl<K: DeserializeOwned> Packed<K> {
     pub fn unpack(&self) -> K {
-        serde_json::from_slice(&self.0).expect("it was written from such an object")
+        serde_json::from_slice(&self.0).expect("packed from the same type")
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  watches ──▶ cache.rs ──▶ snapshot.rs ──▶ world::Observed
-//!                             └ objects.rs, app.rs, backups.rs, drill.rs, in_place.rs, secrets.rs: one kind each
+//!                             └ objects, app, backups, restore_test, in_place, secrets: one kind each
 //! ```
 
 mod app;

@@ -55,7 +55,7 @@ pub fn client_certificate(found: &Secret) -> Result<(), String> {
     let expires = certificates::expires(certificate);
     expires.map_err(|error| format!("{CLIENT_CERTIFICATE}: {error}"))?;
     let key = PrivateKeyDer::from_pem_slice(key);
-    key.map_err(|_| format!("{CLIENT_KEY} holds no private key"))?;
+    key.map_err(|_| format!("{CLIENT_KEY} contains no private key"))?;
     Ok(())
 }
 
@@ -72,7 +72,7 @@ pub fn clients_ca(found: &Secret) -> Result<(), String> {
 pub fn tokens(found: &Secret) -> Result<(), String> {
     for (name, token) in found.data.iter().flatten() {
         if String::from_utf8_lossy(&token.0).trim().chars().count() < TOKEN_CHARS_MIN {
-            let words = format!("the token {name} has less than {TOKEN_CHARS_MIN} characters");
+            let words = format!("token {name} is shorter than {TOKEN_CHARS_MIN} characters");
             return Err(words);
         }
     }
@@ -82,7 +82,7 @@ pub fn tokens(found: &Secret) -> Result<(), String> {
 fn entry<'a>(found: &'a Secret, key: &str) -> Result<&'a [u8], String> {
     let value = found.data.as_ref().and_then(|data| data.get(key));
     let value = value.map(|value| value.0.as_slice());
-    value.ok_or_else(|| format!("it has no {key}"))
+    value.ok_or_else(|| format!("missing key {key}"))
 }
 
 #[cfg(test)]
@@ -97,7 +97,7 @@ mod tests {
         let pair = certificates::authority("uid", now).unwrap();
         let (certificate, key) = (pair.certificate_pem.as_str(), pair.key_pem.as_str());
         let half = format!("{certificate}{}", certificate.replace("MII", "MIX"));
-        let (no_key, no_bundle) = (Err("it has no tls.key"), Err("it has no ca.crt"));
+        let (no_key, no_bundle) = (Err("missing key tls.key"), Err("missing key ca.crt"));
         for (check, entries, expected) in [
             (
                 client_certificate as Check,
@@ -113,7 +113,7 @@ mod tests {
             (
                 client_certificate,
                 vec![("tls.crt", certificate), ("tls.key", "none")],
-                Err("tls.key holds no"),
+                Err("tls.key contains no"),
             ),
             (clients_ca, vec![("ca.crt", certificate)], Ok(())),
             (clients_ca, vec![("tls.crt", certificate)], no_bundle),

@@ -31,7 +31,7 @@ pub async fn look(place: &Place) -> Result<Observed> {
     let caches = caches(place).await?;
     let seen = async |known| {
         let seen = observe(&place.client, &caches, cluster, known).await;
-        seen.context("look at the cluster's objects")
+        seen.context("read the cluster's objects")
     };
     let mut known = seen(Observed::default()).await?;
     known.credentials = credentials(place, &known).await?;
@@ -136,5 +136,5 @@ async fn credentials(place: &Place, objects: &Observed) -> Result<Credentials> {
 
 async fn read(place: &Place, name: &str) -> Result<Option<Secret>> {
     let found = place.api::<Secret>().get_opt(name).await;
-    found.with_context(|| format!("read the Secret {name}"))
+    found.with_context(|| format!("get Secret {name}"))
 }

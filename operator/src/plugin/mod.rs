@@ -2,11 +2,11 @@
 //! runs it.
 //!
 //! ```text
-//!  status ──────▶ the object ─────────────────────────▶ words
-//!     └─ lag ───▶ reach ──port-forward, mutual TLS──▶ members
-//!  plan ────────▶ look ▶ observe ▶ plan (the operator's own) ▶ words
-//!  switchover ──▶ reach ▶ the leader's TransferLeader
-//!  restart ─────▶ spec.restartedAt of the object
+//!  status ──────▶ the cluster's status
+//!     └─ lag ───▶ admin ──port-forward, mutual TLS──▶ members
+//!  plan ────────▶ snapshot ▶ the operator's own observe and plan
+//!  switchover ──▶ admin ▶ TransferLeader on the leader
+//!  restart ─────▶ spec.restartedAt
 //! ```
 //!
 //! The members' admin port accepts one client only: the operator. `reach` issues itself the operator's
@@ -40,7 +40,7 @@ impl Place {
         let cluster = clusters
             .get(name)
             .await
-            .with_context(|| format!("read the TaskStoreCluster {name} in {namespace}"))?;
+            .with_context(|| format!("get TaskStoreCluster {name} in namespace {namespace}"))?;
         Ok(Self { client, cluster })
     }
 

@@ -30,7 +30,7 @@ pub async fn run(place: &Place) -> Result<String> {
 }
 
 const UNTIL_CORRECTED: &str =
-    "Until the spec is corrected, the operator keeps the members as the last good spec asked";
+    "The spec is invalid. The last valid spec stays in effect until this is fixed";
 
 /// Returns why the operator refuses the pod of this spec, if it does. Only the operator does the dry run that
 /// finds this out, so its condition is quoted.
@@ -44,20 +44,20 @@ fn template_refused(cluster: &TaskStoreCluster) -> Option<&str> {
 pub fn words(cluster: &TaskStoreCluster, plan: &Plan) -> String {
     let mut text = String::new();
     if plan.must_record(cluster) {
-        text.push_str("The operator first writes to status:\n");
+        text.push_str("The operator would first update the status:\n");
         for line in news(cluster, plan) {
             text.push_str(&format!("  {line}\n"));
         }
     }
     if !plan.actions.is_empty() {
         text.push_str(match plan.must_record(cluster) {
-            true => "Then, unless something changes meanwhile, it would:\n",
+            true => "Then, if nothing else changes, it would:\n",
             false => "The operator would:\n",
         });
         for action in &plan.actions {
             let row = action.row();
             let unless = match row.is_order {
-                true => ", unless it was ordered before, which only the operator knows",
+                true => " (unless the operator has already requested it)",
                 false => "",
             };
             let (words, safe) = (row.words, row.is_safe_because);
@@ -65,19 +65,22 @@ pub fn words(cluster: &TaskStoreCluster, plan: &Plan) -> String {
         }
     }
     if !plan.waiting.is_empty() {
-        text.push_str("It waits:\n");
+        text.push_str("Waiting:\n");
         for waiting in &plan.waiting {
             text.push_str(&format!("  {}: {}\n", waiting.reason(), waiting.words()));
         }
     }
     if let Some(rotation) = &plan.rotation {
-        text.push_str(&format!("In addition, {}.\n", rotation.words()));
+        text.push_str(&format!("{}.\n", rotation.words()));
     }
     if text.is_empty() {
-        text.push_str("The operator would do nothing: all is as the spec asks.\n");
+        text.push_str("Nothing to do: the cluster matches its spec.\n");
     }
     if let Some(at) = plan.wake_at {
-        text.push_str(&format!("Without news it looks again at {}.\n", clock(at)));
+        text.push_str(&format!(
+            "Next reconcile at {}, unless something changes earlier.\n",
+            clock(at)
+        ));
     }
     text
 }

@@ -34,10 +34,10 @@ impl<'a> Reach<'a> {
         let identity = identity(&place.cluster).context("the cluster has no identity yet")?;
         let cluster_id = identity.cluster_id.clone();
         let name = names::ca_secret(place.name());
-        let doing = || format!("read the Secret {name}, which is needed to ask members");
+        let doing = || format!("get Secret {name}, which is needed to connect to members");
         let found = place.api::<Secret>().get(&name).await;
         let known = secret::authorities(&found.with_context(doing)?);
-        let known = known.with_context(|| format!("the Secret {name} holds no CA"))?;
+        let known = known.with_context(|| format!("Secret {name} contains no CA"))?;
         let tls = known.operator_tls(&cluster_id, Timestamp::now(), LIFE)?;
         Ok(Self {
             place,
@@ -55,7 +55,7 @@ impl<'a> Reach<'a> {
             .api::<Pod>()
             .portforward(&pod, &[ADMIN_PORT])
             .await;
-        let doing = || format!("forward port {ADMIN_PORT} of the pod {pod}");
+        let doing = || format!("forward port {ADMIN_PORT} of pod {pod}");
         let mut forwarded = forwarded.with_context(doing)?;
         let stream = forwarded.take_stream(ADMIN_PORT).with_context(doing)?;
         Ok(admin::connect_over(stream, &pod, &server_name, self.tls.clone()).await?)
@@ -69,7 +69,7 @@ impl<'a> Reach<'a> {
         let asked = members.into_iter().map(|member| async move {
             let told = tokio::time::timeout(PATIENCE, self.status(member)).await;
             let told = told.unwrap_or_else(|_| {
-                Err(anyhow::anyhow!("no answer within {} s", PATIENCE.as_secs()))
+                Err(anyhow::anyhow!("timed out after {} s", PATIENCE.as_secs()))
             });
             (member, told)
         });
@@ -80,7 +80,7 @@ impl<'a> Reach<'a> {
         let mut client = self.member(member).await?;
         let stream = client.watch_status(v1::WatchStatusRequest {}).await?;
         let first = stream.into_inner().message().await?;
-        first.context("the status stream ended at once")
+        first.context("the status stream closed without a message")
     }
 }
 

@@ -41,8 +41,7 @@ fn words(place: &Place) -> String {
     }
     let (namespace, cluster) = (place.namespace(), place.name());
     format!(
-        "The members of {name} restart one at a time, the leader last. To wait for the end:\n  \
-         kubectl wait taskstorecluster/{cluster} --namespace {namespace} --for=condition=Progressing=False \
-         --timeout=10m\n"
+        "Rolling restart of {name} requested, leader last. To wait for it:\n  kubectl wait taskstorecluster/{cluster} \
+         --namespace {namespace} --for=condition=Progressing=False --timeout=10m\n"
     )
 }

@@ -26,9 +26,9 @@ async fn live(place: &Place) -> Result<(MemberId, v1::RaftStatus)> {
     }
     let silent = told.into_iter().find_map(|(member, told)| {
         let error = told.err()?;
-        Some(error.context(format!("no leader answers; {}", short(member))))
+        Some(error.context(format!("no leader is reachable; {}", short(member))))
     });
-    Err(silent.unwrap_or_else(|| anyhow::anyhow!("no member leads")))
+    Err(silent.unwrap_or_else(|| anyhow::anyhow!("there is no leader")))
 }
 
 /// Formats the object's status, and the leader's answer or why there is none.
@@ -39,7 +39,7 @@ pub fn words(
 ) -> String {
     let status = recorded(cluster);
     let mut text = format!(
-        "{name}: {} of {} voters Ready, {} wanted\n",
+        "{name}: {} of {} voters Ready, {} desired\n",
         status.ready_replicas, status.replicas, cluster.spec.replicas
     );
     if let Some(known) = &status.identity {
@@ -47,24 +47,24 @@ pub fn words(
         text += &format!("cluster {id}, incarnation {incarnation}\n");
     }
     if status.observed_generation != cluster.metadata.generation {
-        text.push_str("The operator has not seen this spec yet.\n");
+        text.push_str("The operator has not reconciled this spec yet.\n");
     }
     text.push('\n');
     text.push_str(&members(status, live.as_ref().ok()));
     match live {
         Ok((leader, raft)) => text.push_str(&format!(
-            "{} leads in term {}; its log ends at {}, committed are {}, state {}\n",
+            "Leader {}, term {}, last index {}, commit index {}, state hash {}\n",
             short(*leader),
             raft.term,
             raft.last_log_index,
             raft.committed_index,
             raft.state_hash
         )),
-        Err(error) => text += &format!("How far members are behind is not known: {error:#}\n"),
+        Err(error) => text += &format!("Replication lag is unknown: {error:#}\n"),
     }
     text.push_str(&match &status.operation {
         Some(operation) => format!("\nOperation: {}\n", plan::operation(operation)),
-        None => "\nNo operation is in flight.\n".to_owned(),
+        None => "\nNo operation in progress.\n".to_owned(),
     });
     text.push('\n');
     let conditions = status.conditions.iter().cloned();
@@ -74,13 +74,13 @@ pub fn words(
 
 fn members(status: &TaskStoreClusterStatus, live: Option<&(MemberId, v1::RaftStatus)>) -> String {
     let header = [
-        "MEMBER", "POD", "ROLE", "HEALTH", "SINCE", "NODE", "ZONE", "VERSION", "BEHIND",
+        "MEMBER", "POD", "ROLE", "HEALTH", "SINCE", "NODE", "ZONE", "VERSION", "LAG",
     ];
     let rows = status.members.iter().map(|member| {
         let or_none = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
         let since = member.since.as_ref().map(|since| clock(since.0));
         let role = match status.leader.as_ref() == Some(&member.pod) {
-            true => format!("{:?}, leads", member.role),
+            true => format!("{:?}, leader", member.role),
             false => format!("{:?}", member.role),
         };
         [

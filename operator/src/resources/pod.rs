@@ -111,7 +111,7 @@ pub fn build(
 pub fn advice(cluster: &TaskStoreCluster, refusal: &str) -> &'static str {
     match cluster.spec.user_ids {
         UserIds::Fixed if refusal.contains("security context constraint") => {
-            "; set spec.userIds to Assigned, because this namespace assigns user ids"
+            "; set spec.userIds to Assigned, because this namespace assigns user IDs"
         }
         _ => "",
     }

@@ -4,7 +4,7 @@
 //!
 //! ```text
 //!  TaskStoreRestore ───────────┐
-//!  clusters made by one ─────▶ ├──▶ next (pure) ─▶ status, or one cluster
+//!  clusters created by one ──▶ ├──▶ next (pure) ─▶ status, or a new cluster
 //!  leadership gained ────────▶ │
 //! ```
 //!
@@ -66,7 +66,7 @@ pub async fn run(ctx: Arc<Context>, scope: Option<String>, stop: CancellationTok
 }
 
 fn on_error(restore: Arc<TaskStoreRestore>, error: &Error, _: Arc<Context>) -> Requeue {
-    warn!(restore = %restore.name_any(), %error, "restore pass failed");
+    warn!(restore = %restore.name_any(), %error, "restore reconcile failed");
     Requeue::requeue(RETRY)
 }
 
@@ -80,9 +80,9 @@ pub async fn reconcile(restore: Arc<TaskStoreRestore>, ctx: Arc<Context>) -> Res
     let namespace = Namespace::of(&ctx.client, &*restore);
     let (cluster, backup) = (&restore.spec.cluster.name, &restore.spec.source.backup);
     let found = Found {
-        cluster: namespace.get("cluster read", cluster).await?,
+        cluster: namespace.get("get cluster", cluster).await?,
         backup: match backup {
-            Some(name) => namespace.get("backup read", name).await?,
+            Some(name) => namespace.get("get backup", name).await?,
             None => None,
         },
     };
@@ -102,7 +102,9 @@ pub async fn reconcile(restore: Arc<TaskStoreRestore>, ctx: Arc<Context>) -> Res
     if restore.status.as_ref() != Some(&next.status) {
         let mut wanted = restore.as_ref().clone();
         wanted.status = Some(next.status.clone());
-        namespace.replace_status("restore status", &wanted).await?;
+        namespace
+            .replace_status("update restore status", &wanted)
+            .await?;
         let noted = Action::from(BackupAction::NoteRestore {
             name: restore.name_any(),
             version: restore.resource_version().unwrap_or_default(),
@@ -129,16 +131,16 @@ async fn make_cluster(place: Namespace<'_>, restore: &TaskStoreRestore) -> Resul
     cluster.labels_mut().insert(label::RESTORE_UID.into(), uid);
     cluster.data = json!({ "spec": spec });
     // A restore from a stale cache could create a cluster again that was already deleted.
-    place.recheck("restore read again", restore).await?;
+    place.recheck("recheck restore", restore).await?;
     let clusters: Api<DynamicObject> = Api::namespaced_with(place.client.clone(), namespace, &kind);
     match clusters.create(&PostParams::default(), &cluster).await {
         Ok(_) => {
-            info!(namespace, cluster = wanted.name, restore = %restore.name_any(), "cluster made");
+            info!(namespace, cluster = wanted.name, restore = %restore.name_any(), "cluster created");
             Ok(None)
         }
         // The next pass checks whether this restore made the existing cluster.
         Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(None),
         Err(kube::Error::Api(status)) if is_refusal(&status) => Ok(Some(*status)),
-        Err(error) => Err(kubernetes("cluster made")(error)),
+        Err(error) => Err(kubernetes("create cluster")(error)),
     }
 }

@@ -1,8 +1,8 @@
 //! Computes the next status and the next step of a TaskStoreRestore from what was found. Pure.
 //!
 //! ```text
-//! Pending ─▶ source recorded ─▶ cluster made ─▶ Restoring ─▶ Starting ─▶ Completed
-//!    └──────────────┴─────────────────┴────────────┴────────────┴──────▶ Failed
+//! Pending ─▶ source recorded ─▶ cluster created ─▶ Restoring ─▶ Starting ─▶ Completed
+//!    └──────────────┴─────────────────┴───────────────┴────────────┴──────▶ Failed
 //! ```
 //!
 //! A restore in place creates nothing. Once the source is recorded, the cluster's own passes do the rest and
@@ -74,12 +74,14 @@ fn advance(restore: &TaskStoreRestore, found: &Found, now: Timestamp, next: &mut
     match (&next.status.source, &next.status.cluster_uid, own) {
         (_, None, None) if found.cluster.is_some() => {
             let name = &restore.spec.cluster.name;
-            return Err(format!("a TaskStoreCluster {name} is there already"));
+            return Err(format!("TaskStoreCluster {name} already exists"));
         }
         (_, Some(uid), Some(cluster)) if cluster.uid().as_ref() == Some(uid) => {
             follow(cluster, now, &mut next.status)?;
         }
-        (_, Some(_), _) => return Err("the cluster was deleted before it served".into()),
+        (_, Some(_), _) => {
+            return Err("the cluster was deleted before the restore completed".into());
+        }
         // An earlier TaskStoreRestore of the same name has done the work. Nothing records when it was complete.
         (_, None, Some(it)) if !is_made_by(restore, it) && restored(it).is_some() => {
             next.status.cluster_uid = it.uid();
@@ -103,8 +105,8 @@ fn in_place(restore: &TaskStoreRestore, found: &Found, next: &mut Next) -> Outco
     let is_the_one = |cluster: &&TaskStoreCluster| known.is_none() || cluster.uid() == known;
     let Some(cluster) = found.cluster.as_ref().filter(is_the_one) else {
         return Err(match known {
-            None => format!("there is no TaskStoreCluster {name} that could go back"),
-            Some(_) => format!("the TaskStoreCluster {name} was deleted before it had gone back"),
+            None => format!("TaskStoreCluster {name} not found, so it cannot be restored in place"),
+            Some(_) => format!("TaskStoreCluster {name} was deleted before the restore completed"),
         });
     };
     next.status.cluster_uid = cluster.uid();
@@ -122,11 +124,11 @@ fn in_place(restore: &TaskStoreRestore, found: &Found, next: &mut Next) -> Outco
     let is_invalid = is_refused(ConditionType::Progressing) == Some(true)
         && is_refused(ConditionType::Quorate) != Some(false);
     let field = match (cluster.spec.paused, is_invalid) {
-        (true, _) => "spec.paused of the cluster is taken back",
-        (false, true) => "the spec of the cluster is put right",
+        (true, _) => "the cluster is unpaused (spec.paused)",
+        (false, true) => "the cluster's spec is fixed",
         (false, false) => return Ok(()),
     };
-    next.status.message = Some(format!("waits until {field}"));
+    next.status.message = Some(format!("waiting until {field}"));
     Ok(())
 }
 
@@ -166,10 +168,10 @@ fn resolve(restore: &TaskStoreRestore, found: &Found, next: &mut Next) -> Outcom
             });
             next.status.message = None;
         }
-        (BackupPhase::Failed, ..) => return Err(format!("the TaskStoreBackup {name} has failed")),
+        (BackupPhase::Failed, ..) => return Err(format!("TaskStoreBackup {name} failed")),
         _ => {
-            let what = found.backup.as_ref().map_or("there", |_| "complete");
-            let words = format!("waiting for the TaskStoreBackup {name} to be {what}");
+            let what = found.backup.as_ref().map_or("be created", |_| "complete");
+            let words = format!("waiting for TaskStoreBackup {name} to {what}");
             next.status.message = Some(words);
             next.looks_again = true;
         }

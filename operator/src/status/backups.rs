@@ -94,10 +94,13 @@ pub fn ready(policy: &BackupPolicy, readiness: &Readiness, gaps: &str) -> Said {
                 false => "backups",
             };
             let put_off = match readiness.is_pruning_put_off {
-                true => "; nothing there is deleted while a restore may read it",
+                true => "; pruning is postponed while a restore may be reading the bucket",
                 false => "",
             };
-            let words = format!("{what} go to {}{gaps}{put_off}", policy.destination.url);
+            let words = format!(
+                "{what} are written to {}{gaps}{put_off}",
+                policy.destination.url
+            );
             yes(Reason::DestinationAccepted, words)
         }
         (Standing::Unchecked(words), _) => unknown(Reason::DestinationUnchecked, words),

@@ -117,17 +117,17 @@ fn ready(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
     let counts = [status.ready_replicas, status.replicas];
     let [ready, voters] = counts.map(|count| usize::try_from(count).unwrap_or(0));
     match quorum::is_reached(ready, voters) {
-        true => yes(Reason::Serving, "reads and writes are served"),
+        true => yes(Reason::Serving, "serving reads and writes"),
         false => no(
             Reason::MembersNotReady,
-            format!("{ready} of {voters} voters' pods are Ready"),
+            format!("{ready} of {voters} voter pods are Ready"),
         ),
     }
 }
 
 fn quorate(view: &View<'_>) -> Said {
     if view.leader.is_some() {
-        return yes(Reason::QuorumAlive, "a leader with a quorum answers");
+        return yes(Reason::QuorumAlive, "the leader has a quorum");
     }
     if !view.is_initialized() {
         return not_initialized();
@@ -140,20 +140,20 @@ fn quorate(view: &View<'_>) -> Said {
     let answers = |voter: &&MemberId| view.observed.report_of(**voter).is_some();
     let (count, answering) = (voters.clone().count(), voters.filter(answers).count());
     if answering == 0 {
-        return unknown(Reason::NotObserved, "no voter can be asked");
+        return unknown(Reason::NotObserved, "no voter is reachable");
     }
     if quorum::is_reached(answering, count) {
-        let words = "a quorum of voters answers, none of them leads yet";
+        let words = "a quorum of voters is reachable, but no leader has been elected yet";
         return no(Reason::NoLeader, words);
     }
-    let mut words = format!("{answering} of {count} voters answer");
+    let mut words = format!("{answering} of {count} voters are reachable");
     if let Some(offer) = &progress.recovery {
         for survivor in &offer.survivors {
             let LogId { term, index } = survivor.last_log;
             words += &format!("; the log of {} ends at {term}.{index}", short(survivor.id));
         }
         if let Some(bound) = &offer.loss_bound {
-            words += &format!("; to go on from here would lose {bound}");
+            words += &format!("; a forced recovery would lose {bound}");
         }
     }
     no(Reason::QuorumLost, words)
@@ -171,13 +171,13 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
         let outdated = outdated(cluster, observed);
         if !outdated.is_empty() {
             let members = list(&outdated);
-            words += &format!("; a changed image or pod setting waits for {members}");
+            words += &format!("; a rolling update is pending for {members}");
         }
         return no(Reason::PausedBySpec, words);
     }
     if !observed.refused_spec.is_empty() {
         let words = format!(
-            "{}; until the spec is corrected, the members are kept as the last good one asked",
+            "{}; the last valid spec stays in effect until this is fixed",
             refusal(&observed.refused_spec)
         );
         return no(Reason::InvalidSpec, words);
@@ -202,7 +202,7 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
         && deadline.0 <= view.now
     {
         let Fields { kind, step, .. } = operation.job.fields();
-        let words = format!("{kind:?} at {step:?} takes long: {}", waits.join("; "));
+        let words = format!("{kind:?} is overdue at step {step:?}: {}", waits.join("; "));
         return yes(Reason::OperationOverdue, words);
     }
     if let Some(first) = plan.waiting.first() {
@@ -233,10 +233,10 @@ fn under_way(job: &Job) -> Said {
         Job::Adopt(_) => (Reason::Adopting, ""),
         Job::ScaleOut(_) => (Reason::ScalingOut, ""),
         Job::ScaleIn(_) => (Reason::ScalingIn, ""),
-        Job::Replace(..) => (Reason::Replacing, "in place of"),
+        Job::Replace(..) => (Reason::Replacing, "replacing"),
         Job::Rollout(_) => (Reason::RollingOut, ""),
-        Job::Recover(_) | Job::RecoverClaims(_) => (Reason::Recovering, "on the volume of"),
-        Job::Restore(_) | Job::RestoreInPlace(_) => (Reason::Restoring, "in place of"),
+        Job::Recover(_) | Job::RecoverClaims(_) => (Reason::Recovering, "from the volume of"),
+        Job::Restore(_) | Job::RestoreInPlace(_) => (Reason::Restoring, "replacing"),
     };
     let job = job.fields();
     let earlier = job.replaces.map(|it| format!(" {how} {}", short(it)));
@@ -252,7 +252,7 @@ fn remark(view: &View<'_>, status: &TaskStoreClusterStatus) -> Option<(Reason, S
         // The message repeats the id as the user wrote it: a member's number in place of its id is an easy
         // mistake.
         let words = format!(
-            "spec.fenced names {}, and no member has this id: status.members tells them",
+            "spec.fenced lists {}, which is not a member ID; see status.members",
             stranger.0
         );
         return Some((Reason::UnknownMember, words));
@@ -260,16 +260,16 @@ fn remark(view: &View<'_>, status: &TaskStoreClusterStatus) -> Option<(Reason, S
     let mut named = spec.recovery.from_claims.iter();
     if let Some(claim) = named.find(|claim| !observed.volumes.contains_key(*claim)) {
         let words = format!(
-            "spec.recovery.fromClaims names {claim}, which is no volume of this store: the field has an effect only \
-             before a store begins"
+            "spec.recovery.fromClaims lists {claim}, which is not a PVC of this store; the field only applies before \
+             a store is initialized"
         );
         return Some((Reason::Settled, words));
     }
     if spec.template.is_some() && !observed.old_nodes.is_empty() {
         let nodes: Vec<&str> = observed.old_nodes.iter().map(String::as_str).collect();
         let words = format!(
-            "another image of a member or of a sidecar replaces the whole pod on {}, because only Kubernetes 1.32 and \
-             later restart such a container alone",
+            "changing the image of a member or sidecar recreates the whole pod on {}, because restarting only that \
+             container needs Kubernetes 1.32 or later",
             nodes.join(", ")
         );
         return Some((Reason::KubernetesTooOld, words));
@@ -277,8 +277,8 @@ fn remark(view: &View<'_>, status: &TaskStoreClusterStatus) -> Option<(Reason, S
     let aside = observed.set_aside(view.plan.progress.identity.as_ref()?);
     let aside: Vec<&str> = aside.map(|volume| volume.name.as_str()).collect();
     let words = format!(
-        "the claims {} were set aside when the store began, because their volumes hold something else: they are \
-         untouched, and yours to delete",
+        "PVCs {} were skipped during bootstrap because they contain other data; they are unchanged and you can delete \
+         them",
         aside.join(", ")
     );
     (!aside.is_empty()).then_some((Reason::Settled, words))
@@ -290,10 +290,16 @@ fn stable(view: &View<'_>) -> Said {
         return not_initialized();
     };
     if membership.is_joint() {
-        return no(Reason::Joint, "a configuration change is half done");
+        return no(
+            Reason::Joint,
+            "a joint consensus membership change is in progress",
+        );
     }
     match &view.plan.progress.operation {
-        Some(known) => no(Reason::Changing, format!("{:?} runs", known.job.kind())),
+        Some(known) => no(
+            Reason::Changing,
+            format!("{:?} is in progress", known.job.kind()),
+        ),
         None => {
             let words = format!("voters are {}", list(&membership.voters));
             yes(Reason::Uniform, words)

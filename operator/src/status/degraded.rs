@@ -49,14 +49,14 @@ pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
     }
     let missing = plan.progress.recovery.as_ref().map(|offer| &offer.missing);
     if let Some(missing) = missing.filter(|missing| !missing.is_empty()) {
-        let words = format!("members do not answer: {}", list(missing));
+        let words = format!("members are unreachable: {}", list(missing));
         return yes(Reason::MemberDown, words);
     }
     let is_alive = |id: MemberId| view.leader.is_none_or(|leader| leader.is_alive(id));
     let is_down =
         |member: &MemberStatus| !is_alive(member.id) || observed.pod_of(member.id).is_none();
     if let Some(down) = those(&is_down) {
-        let words = format!("voters do not answer: {}", list(&down));
+        let words = format!("voters are unreachable: {}", list(&down));
         return yes(Reason::MemberDown, words);
     }
     let is_full = |member: &&MemberId| {
@@ -65,16 +65,18 @@ pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
     };
     if let Some(member) = observed.members.keys().find(is_full) {
         let member = short(*member);
-        let words = format!("the disk of {member} is nearly full; creates are refused");
+        let words = format!("the disk of {member} is nearly full; creates are rejected");
         return yes(Reason::DiskHighWater, words);
     }
     if let Some(fenced) = those(&|member| observed.was_fenced(member.id)) {
         let members = list(&fenced);
-        let words = format!("{members} answer no client and lead nothing: spec.fenced");
+        let words = format!(
+            "fenced by spec.fenced, so not serving clients or eligible as leader: {members}"
+        );
         return yes(Reason::MemberFenced, words);
     }
     if let Some(lagging) = those(&|member| member.health == Health::Lagging) {
-        let words = format!("voters are behind: {}", list(&lagging));
+        let words = format!("voters are lagging: {}", list(&lagging));
         return yes(Reason::MemberLagging, words);
     }
     if let Some(words) = shared_node(status) {
@@ -82,10 +84,10 @@ pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
         return yes(Reason::VotersShareNode, words);
     }
     if status.replicas == 1 {
-        let words = "one replica survives no failure and has no disruption budget";
+        let words = "a single replica is not highly available and has no PodDisruptionBudget";
         return yes(Reason::SingleReplica, words);
     }
-    no(Reason::AllMembersHealthy, "all voters are alive")
+    no(Reason::AllMembersHealthy, "all voters are healthy")
 }
 
 fn voters(status: &TaskStoreClusterStatus) -> impl Iterator<Item = &MemberStatus> + Clone {
@@ -103,8 +105,8 @@ fn drain(view: &View<'_>, status: &TaskStoreClusterStatus) -> Option<String> {
     let mut others = voters(status).filter(|member| member.id != waiting.id);
     let there = others.find(|member| observed.node_of(member.id) == Some(node))?;
     Some(format!(
-        "{} was evicted from node {node} and its volume is there; the eviction of {} from the same node waits \
-         until it is back",
+        "{} was evicted from node {node}, where its volume is; eviction of {} from the same node is blocked until it \
+         is back",
         short(waiting.id),
         short(there.id)
     ))
@@ -127,11 +129,13 @@ fn outlook(view: &View<'_>) -> String {
     let paused_until = spread_paused_until(&view.plan.progress);
     let paused_until = paused_until.filter(|until| *until > view.now);
     match (&view.observed.free_node, paused_until) {
-        (None, _) => "no other node is known that would take one of them".to_owned(),
+        (None, _) => "no other eligible node is known".to_owned(),
         (Some(_), Some(until)) => {
             let at = clock(until);
-            format!("a new member found no better place, which is tried again at {at}")
+            format!("the last attempt to move one found no better node; retrying at {at}")
         }
-        (Some(_), None) => "one of them gives its place to a new member elsewhere".to_owned(),
+        (Some(_), None) => {
+            "one of them will be replaced by a new member on another node".to_owned()
+        }
     }
 }

@@ -44,7 +44,7 @@ pub fn words(gaps: &[LogGap]) -> String {
     match all.is_empty() {
         true => String::new(),
         false => format!(
-            "; no restore leads to a moment {}: the shipped log broke off there and went on behind a newer backup",
+            "; point-in-time restore is unavailable {}: log shipping was interrupted and resumed from a newer backup",
             all.join(" or ")
         ),
     }

@@ -78,7 +78,7 @@ pub fn invalid(
     now: Timestamp,
 ) -> TaskStoreClusterStatus {
     let mut status = recorded(cluster).clone();
-    let words = "the cluster is not observed while its spec breaks a rule";
+    let words = "the cluster is not observed while its spec is invalid";
     let known = ConditionType::ALL.iter().copied();
     let known = known.filter(|kind| get(&status.conditions, *kind).is_some());
     let of_store = known.filter(|kind| conditions::is_of_store(*kind));

@@ -33,10 +33,10 @@ impl View<'_> {
 }
 
 pub fn asleep() -> Said {
-    let words = "spec.hibernated is set: no member runs, every volume is kept";
+    let words = "spec.hibernated is set: all members are stopped and their PVCs are kept";
     no(Reason::Hibernated, words)
 }
 
 pub fn not_initialized() -> Said {
-    no(Reason::NotInitialized, "the store was not initialized yet")
+    no(Reason::NotInitialized, "the store is not initialized yet")
 }

@@ -37,17 +37,17 @@ impl Lives {
     /// Checks the settings. The error names the setting that is out of its bounds, and the bounds.
     pub fn check(&self) -> Result<(), &'static str> {
         if !(SignedDuration::from_mins(5)..=AUTHORITY_LIFE / 5).contains(&self.leaf) {
-            return Err("certificate-life must be from 5m to 17520h");
+            return Err("certificate-life must be between 5m and 17520h");
         }
         if !(MOUNTS_RENEWED_AFTER..self.leaf).contains(&self.renew_before) {
             return Err(
-                "certificate-renew-before must be at least 2m, the time to update a mounted Secret, and \
-                 less than certificate-life",
+                "certificate-renew-before must be at least 2m (the time to update a mounted Secret) and less than \
+                 certificate-life",
             );
         }
         if !(MOUNTS_RENEWED_AFTER..=SignedDuration::from_hours(24 * 30)).contains(&self.overlap) {
             return Err(
-                "authority-overlap must be from 2m, the time to update a mounted ConfigMap, to 720h",
+                "authority-overlap must be between 2m (the time to update a mounted ConfigMap) and 720h",
             );
         }
         Ok(())

@@ -175,7 +175,7 @@ async fn voters_are_set_only_under_a_budget_that_is_closed_right_now() {
             matches!(
                 refused,
                 Err(Error::Stale {
-                    doing: "budget read again"
+                    doing: "recheck PodDisruptionBudget"
                 })
             ),
             "{refused:?}"
@@ -216,7 +216,7 @@ async fn nothing_more_is_done_once_the_cluster_has_moved() {
     ];
     let scope = Scope::new(&context, &cluster, &observed);
     let refused = apply(&scope, &actions).await;
-    let doing = "cluster read again";
+    let doing = "recheck cluster";
     assert!(
         matches!(&refused, Err(Error::Stale { doing: what }) if *what == doing),
         "{refused:?}"
@@ -559,7 +559,7 @@ async fn a_pod_is_made_only_by_an_operator_that_has_seen_the_cluster_as_it_is() 
         is_voter: true,
     })];
     let outcome = apply(&scope, &create).await;
-    let doing = "cluster read again";
+    let doing = "recheck cluster";
     assert!(
         matches!(outcome, Err(Error::Stale { doing: why }) if why == doing),
         "{outcome:?}"
@@ -605,7 +605,7 @@ async fn a_pod_is_made_only_for_the_volume_that_its_member_has_always_had() {
             server.put(&format!("{VOLUMES}/demo-1-1"), wrong.clone());
         }
         let outcome = apply(&scope, &create).await;
-        let doing = "volume read again";
+        let doing = "recheck PVC";
         assert!(
             matches!(outcome, Err(Error::Stale { doing: why }) if why == doing),
             "{wrong:?}: {outcome:?}"

@@ -384,7 +384,7 @@ fn people_read_what_is_wrong_with_the_log_and_nothing_of_a_short_break() {
         ..Shipped::default()
     });
     let (state, _, words) = hear(&mut world, gap);
-    let between = "a moment between 2026-11-18T11:31:00Z and 2026-11-18T11:45:00Z";
+    let between = "unavailable between 2026-11-18T11:31:00Z and 2026-11-18T11:45:00Z";
     assert!(state == "True" && words.contains(between), "{words}");
     let to = status(&world)
         .backup
@@ -408,7 +408,7 @@ fn people_read_what_is_wrong_with_the_log_and_nothing_of_a_short_break() {
         (state.as_str(), reason.as_str()),
         ("False", "LogNotShipped")
     );
-    assert_eq!(words, "m2 does not ship the log: no right to write");
+    assert_eq!(words, "log shipping from m2 is failing: no right to write");
 }
 
 /// Before the log can be shipped, a member may have to write a whole backup.
@@ -425,7 +425,7 @@ fn a_log_that_is_not_shipped_yet_keeps_a_store_from_going_back() {
     world.run();
     let waits = world.restores[0].status.message.clone();
     let waits = waits.expect("it says why it waits");
-    assert!(waits.contains("until the log is shipped"), "{waits}");
+    assert!(waits.contains("for log shipping to catch up"), "{waits}");
     assert_eq!(ready(&world).0, "True", "it takes seconds as a rule");
     world.tick(300);
     world.run();
@@ -434,7 +434,7 @@ fn a_log_that_is_not_shipped_yet_keeps_a_store_from_going_back() {
         (state.as_str(), reason.as_str()),
         ("False", "LogNotShipped")
     );
-    assert!(words.contains("writes the backup"), "{words}");
+    assert!(words.contains("writing the base backup"), "{words}");
 }
 
 /// Runs passes for this many minutes. Returns the state of BackupReady and the shipper after each change.
@@ -615,7 +615,10 @@ fn a_gap_in_the_log_stands_until_no_restore_goes_back_that_far() {
     world.run();
     let words = |world: &World| ready(world).2;
     let told = words(&world);
-    assert!(told.contains("no restore leads to a moment"), "{told}");
+    assert!(
+        told.contains("point-in-time restore is unavailable"),
+        "{told}"
+    );
 
     world.pod_mut(shipper).life = Life::Deleting;
     world.run();
@@ -669,7 +672,7 @@ fn a_backup_that_is_applied_again_shows_what_is_in_the_bucket() {
     let again = &world.objects.backups.objects["from-git"].status;
     let message = again.message.clone().unwrap_or_default();
     assert!(
-        message.contains("an earlier object of this name"),
+        message.contains("an earlier TaskStoreBackup with this name"),
         "{message}"
     );
     let ready = get(&again.conditions, ConditionType::Ready).expect("it is said");
@@ -726,7 +729,7 @@ fn a_backup_says_that_its_cluster_sleeps() {
     world.create_backup("by-hand");
     world.run();
     let status = &world.objects.backups.objects["by-hand"].status;
-    let words = "waits until spec.hibernated of the cluster is taken back";
+    let words = "waiting for the cluster to resume from hibernation (spec.hibernated)";
     assert_eq!(status.message.as_deref(), Some(words));
     world.edit(|cluster| cluster.spec.hibernated = false);
     world.run();
@@ -754,7 +757,7 @@ fn a_newest_backup_that_is_gone_from_the_bucket_fails_the_drill() {
     let message = drill.message.unwrap_or_default();
     assert_eq!(drill.outcome, DrillOutcome::Failed, "{message}");
     assert!(
-        message.starts_with("the backup newest is not in the bucket"),
+        message.starts_with("backup newest is missing from the bucket"),
         "{message}"
     );
 }
@@ -777,7 +780,10 @@ fn a_log_whose_end_is_gone_from_the_bucket_fails_the_drill() {
     world.run();
     let drill = status(&world).backup.and_then(|backup| backup.last_drill);
     let message = drill.expect("it was drilled").message.unwrap_or_default();
-    assert!(message.ends_with("its last segments are gone"), "{message}");
+    assert!(
+        message.ends_with("its last segments are missing"),
+        "{message}"
+    );
 }
 
 /// Nothing else may wait for a drill that finds no room.

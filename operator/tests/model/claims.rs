@@ -102,7 +102,7 @@ fn status_says_that_a_store_has_begun_without_a_claim() {
     let status = world.cluster.clone().and_then(|known| known.status);
     let conditions = status.expect("it serves").conditions;
     let progress = get(&conditions, ConditionType::Progressing).expect("it is told");
-    let words = "fromClaims names late, which is no volume of this store";
+    let words = "fromClaims lists late, which is not a PVC of this store";
     assert!(progress.message.contains(words), "{}", progress.message);
 }
 
@@ -139,7 +139,7 @@ fn a_claim_that_cannot_be_used_is_left_out_only_by_the_user() {
     create(&mut world, &claims);
     world.run();
     let waits = world.waits().join("; ");
-    assert!(waits.contains("claim demo-1-2: a frame is bad"), "{waits}");
+    assert!(waits.contains("PVC demo-1-2: a frame is bad"), "{waits}");
     assert_eq!(identity(&world), None);
     let others = [claims[0].clone(), claims[2].clone()];
     world.edit(|cluster| cluster.spec.recovery.from_claims = others.to_vec());
@@ -155,7 +155,10 @@ fn nothing_begins_while_it_is_open_which_store_is_meant() {
     create(&mut world, &claims[..2]);
     world.run();
     let waits = world.waits().join("; ");
-    assert!(waits.contains("does not name (demo-1-3)"), "{waits}");
+    assert!(
+        waits.contains("not in spec.recovery.fromClaims (demo-1-3)"),
+        "{waits}"
+    );
 
     let volume = world.objects.volumes["demo-1-1"].uid.clone();
     let disk = world.disks.get_mut(&volume).expect("it is there");
@@ -164,6 +167,9 @@ fn nothing_begins_while_it_is_open_which_store_is_meant() {
     world.edit(|cluster| cluster.spec.recovery.from_claims = claims.clone());
     world.run();
     let waits = world.waits().join("; ");
-    assert!(waits.contains("hold several stores (another, "), "{waits}");
+    assert!(
+        waits.contains("belong to several stores (another, "),
+        "{waits}"
+    );
     assert_eq!(identity(&world), None);
 }

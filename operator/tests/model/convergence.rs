@@ -251,7 +251,10 @@ fn a_founder_whose_volume_goes_at_any_moment_never_votes_on_a_new_one() {
             world.replace_operator();
             world.lose_volume(founder);
             world.run();
-            let is_missed = world.waits().iter().any(|wait| wait.contains("m2 is gone"));
+            let is_missed = world
+                .waits()
+                .iter()
+                .any(|wait| wait.contains("m2 is missing"));
             assert!(
                 is_missed || world.raft.config.is_some(),
                 "killed after {effects} effects of pass {pass}: {:#?}",

@@ -93,7 +93,7 @@ fn waits_for_user(world: &World) -> bool {
     let holds_store = world.disks.values().any(|disk| disk.known.is_some());
     let advises_deletion = waits
         .iter()
-        .any(|words| words.contains("delete them to start anew"));
+        .any(|words| words.contains("delete their PVCs to start over"));
     assert!(!holds_store || !advises_deletion, "{waits:#?}");
     !waits.is_empty()
 }

@@ -202,7 +202,7 @@ fn a_store_that_serves_does_not_go_back_further_than_it_was_told_to() {
     is_whole(&world, "noon");
     assert_eq!(phase(&world), RestorePhase::Failed);
     let words = world.restores[0].status.message.clone().unwrap_or_default();
-    assert!(words.contains("holds nothing later than"), "{words}");
+    assert!(words.contains("the bucket ends at"), "{words}");
     assert_eq!(voters(&world), [1, 2, 3].map(m));
 }
 

@@ -80,7 +80,7 @@ fn status_says_that_a_node_is_missing() {
     assert_eq!(voters(&world), [1, 2, 3].map(m).into());
     let waits = world.waits().join("; ");
     assert!(
-        waits.contains("m4") && waits.contains("spread is Required: add a node"),
+        waits.contains("m4") && waits.contains("needs its own node: add a node"),
         "{waits}"
     );
     world.cordoned.clear();

@@ -597,7 +597,7 @@ fn a_fence_for_an_id_that_no_member_has_is_told_and_holds_up_nothing() {
         (told.status.as_str(), told.reason.as_str()),
         ("False", "UnknownMember")
     );
-    assert!(told.message.contains("names 2,"), "{}", told.message);
+    assert!(told.message.contains("lists 2,"), "{}", told.message);
     assert_eq!(world.raft.config.as_ref().unwrap().voters.len(), 5);
     assert!(world.observe().was_fenced(m(1)));
     world.edit(|cluster| cluster.spec.fenced = vec![m(1)]);

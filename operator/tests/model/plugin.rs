@@ -23,7 +23,7 @@ fn planned(world: &World) -> String {
 fn a_plan_says_what_is_recorded_done_and_waited_for() {
     let mut world = World::at_rest(3);
     let rest = planned(&world);
-    assert!(rest.contains("would do nothing"), "{rest}");
+    assert!(rest.contains("Nothing to do"), "{rest}");
 
     world.edit(|cluster| cluster.spec.replicas = 5);
     let next = planned(&world);
@@ -33,14 +33,14 @@ fn a_plan_says_what_is_recorded_done_and_waited_for() {
         "{next}"
     );
     assert!(
-        act.contains("reserve 2 members at m1\n    safe: the same operation gets the same numbers"),
+        act.contains("reserve 2 members at m1\n    safe: the reservation is idempotent"),
         "{next}"
     );
 
     world.edit(|cluster| cluster.spec.paused = true);
     let paused = planned(&world);
     assert!(
-        paused.starts_with("It waits:\n  PausedBySpec: ") && !paused.contains("safe"),
+        paused.starts_with("Waiting:\n  PausedBySpec: ") && !paused.contains("safe"),
         "{paused}"
     );
 }
@@ -70,7 +70,7 @@ fn a_status_shows_who_leads_and_how_far_the_others_are_behind() {
             .unwrap_or_default()
     };
     assert!(
-        told.starts_with("shop/demo: 3 of 3 voters Ready, 3 wanted\n"),
+        told.starts_with("shop/demo: 3 of 3 voters Ready, 3 desired\n"),
         "{told}"
     );
     assert_eq!(
@@ -79,16 +79,16 @@ fn a_status_shows_who_leads_and_how_far_the_others_are_behind() {
         "{told}"
     );
     assert!(
-        told.contains("Voter, leads") && told.contains("No operation is in flight."),
+        told.contains("Voter, leader") && told.contains("No operation in progress."),
         "{told}"
     );
     assert!(
-        told.contains("m1 leads in term 4; its log ends at 90, committed are 88"),
+        told.contains("Leader m1, term 4, last index 90, commit index 88"),
         "{told}"
     );
 
     let unknown = plugin::status::words(&cluster, "shop/demo", &Err(anyhow::anyhow!("forbidden")));
-    assert!(unknown.contains("is not known: forbidden"), "{unknown}");
+    assert!(unknown.contains("is unknown: forbidden"), "{unknown}");
 }
 
 #[test]

@@ -109,7 +109,7 @@ fn the_furthest_survivor_is_of_the_highest_term_first() {
     let by_term = offer(&world).expect("it is offered");
     assert_eq!(by_term.source, Some(m(4)));
     let bound = by_term.loss_bound.expect("it says what is lost");
-    assert!(bound.contains("ends at 2.40: only m1,m3,m5"), "{bound}");
+    assert!(bound.contains("ends at 2.40; only m1,m3,m5"), "{bound}");
 
     set_log(&mut world, m(2), 2, 41);
     world.run();
@@ -161,7 +161,7 @@ fn a_majority_that_is_back_before_the_first_pod_goes_keeps_its_store() {
     cut(&mut world, &[m(1), m(2), m(3)]);
     let done = world.run();
     assert!(
-        !done.iter().any(|line| line.contains("MajorityLost")),
+        !done.iter().any(|line| line.contains("QuorumLost")),
         "{done:#?}"
     );
     assert_eq!((operation(&world), offer(&world)), (None, None));
@@ -176,7 +176,7 @@ fn another_member_that_is_back_before_the_first_pod_goes_voids_the_nonce_whoever
     cut(&mut world, &[m(1), m(3)]);
     let done = world.run();
     assert!(
-        !done.iter().any(|line| line.contains("MajorityLost")),
+        !done.iter().any(|line| line.contains("QuorumLost")),
         "{done:#?}"
     );
 }
@@ -187,12 +187,12 @@ fn survivors_that_moved_before_the_first_pod_goes_void_the_nonce() {
     set_log(&mut world, m(2), 3, 77);
     let done = world.run();
     assert!(
-        !done.iter().any(|line| line.contains("MajorityLost")),
+        !done.iter().any(|line| line.contains("QuorumLost")),
         "{done:#?}"
     );
     assert_eq!(operation(&world), None);
     assert!(
-        world.waits()[0].contains("is about another situation"),
+        world.waits()[0].contains("does not match"),
         "{:#?}",
         world.waits()
     );

@@ -131,16 +131,16 @@ fn a_backup_is_waited_for_and_gives_the_source() {
     let missing = ask(&restore, None, None);
     assert_eq!(
         words(&missing),
-        "Pending waiting for the TaskStoreBackup b to be there"
+        "Pending waiting for TaskStoreBackup b to be created"
     );
     assert!(missing.looks_again && !missing.makes_cluster);
     let running = ask(&restore, None, Some(backup(BackupPhase::Running)));
     assert_eq!(
         words(&running),
-        "Pending waiting for the TaskStoreBackup b to be complete"
+        "Pending waiting for TaskStoreBackup b to complete"
     );
     let failed = ask(&restore, None, Some(backup(BackupPhase::Failed)));
-    assert_eq!(words(&failed), "Failed the TaskStoreBackup b has failed");
+    assert_eq!(words(&failed), "Failed TaskStoreBackup b failed");
     let complete = ask(&restore, None, Some(backup(BackupPhase::Completed)));
     let source = complete.status.source.expect("it is known");
     let expected = BucketSource {
@@ -157,7 +157,7 @@ fn a_cluster_of_the_name_is_never_touched() {
     let refused = ask(&restore, Some(theirs.clone()), None);
     assert_eq!(
         words(&refused),
-        "Failed a TaskStoreCluster demo is there already"
+        "Failed TaskStoreCluster demo already exists"
     );
     assert!(refused.status.source.is_none(), "nobody begins with it");
     let recorded = ask(&restore, None, None);
@@ -165,7 +165,7 @@ fn a_cluster_of_the_name_is_never_touched() {
     let refused = ask(&restore, Some(theirs), None);
     assert_eq!(
         words(&refused),
-        "Failed a TaskStoreCluster demo is there already"
+        "Failed TaskStoreCluster demo already exists"
     );
     let mut of_another = made();
     of_another.metadata.labels = Some([(label::RESTORE_UID.into(), "other".into())].into());
@@ -189,7 +189,7 @@ fn it_follows_the_cluster_that_it_made_to_its_end() {
     let gone = ask(&restore, None, None);
     assert_eq!(
         words(&gone),
-        "Failed the cluster was deleted before it served"
+        "Failed the cluster was deleted before the restore completed"
     );
     let mut again = cluster.clone();
     again.metadata.uid = Some("another".into());
@@ -253,12 +253,12 @@ fn a_cluster_that_goes_back_is_given_its_source_and_does_the_rest() {
     restore.spec.cluster.in_place = Some(serde_json::from_value(identity).unwrap());
     assert_eq!(
         words(&ask(&restore, None, None)),
-        "Failed there is no TaskStoreCluster demo that could go back"
+        "Failed TaskStoreCluster demo not found, so it cannot be restored in place"
     );
     let waiting = ask(&restore, Some(made()), Some(backup(BackupPhase::Running)));
     assert_eq!(
         words(&waiting),
-        "Pending waiting for the TaskStoreBackup b to be complete"
+        "Pending waiting for TaskStoreBackup b to complete"
     );
     let given = ask(&restore, Some(made()), Some(backup(BackupPhase::Completed)));
     assert!(given.status.source.is_some() && !given.makes_cluster && given.looks_again);
@@ -272,14 +272,14 @@ fn a_cluster_that_goes_back_is_given_its_source_and_does_the_rest() {
     paused.spec.paused = true;
     assert_eq!(
         words(&ask(&restore, Some(paused), None)),
-        "Restoring waits until spec.paused of the cluster is taken back"
+        "Restoring waiting until the cluster is unpaused (spec.paused)"
     );
     let mut again = made();
     again.metadata.uid = Some("another".into());
     for cluster in [None, Some(again)] {
         assert_eq!(
             words(&ask(&restore, cluster, None)),
-            "Failed the TaskStoreCluster demo was deleted before it had gone back"
+            "Failed TaskStoreCluster demo was deleted before the restore completed"
         );
     }
 }
@@ -435,7 +435,7 @@ fn a_restore_that_is_applied_again_shows_what_was_restored() {
     ] {
         assert_eq!(
             words(&ask(&other, Some(cluster.clone()), None)),
-            "Failed a TaskStoreCluster demo is there already",
+            "Failed TaskStoreCluster demo already exists",
             "other data was asked for"
         );
     }
@@ -486,6 +486,6 @@ fn a_restore_in_place_is_left_to_a_cluster_that_follows_its_last_good_spec() {
     ));
     assert_eq!(
         words(&ask(&order, Some(cluster), None)),
-        "Pending waits until the spec of the cluster is put right"
+        "Pending waiting until the cluster's spec is fixed"
     );
 }

@@ -466,10 +466,7 @@ fn no_pod_is_ended_whose_volume_would_go_with_it() {
         let conditions = &cluster.status.as_ref().expect("it is told").conditions;
         let told = |kind| get(conditions, kind).expect("it is told").clone();
         let degraded = told(ConditionType::Degraded).message;
-        assert!(
-            degraded.contains("somebody has deleted the claims of m"),
-            "{change}: {degraded}"
-        );
+        assert!(degraded.contains("the PVCs of m"), "{change}: {degraded}");
         let ready = told(ConditionType::Ready).reason;
         assert_ne!(ready, Reason::Hibernated.as_str(), "{change}");
     }

@@ -16,7 +16,7 @@ pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>, standing: &Standing) {
     let mut open = draft.observed.backups.open().into_iter();
     let Some(first) = open.next() else { return };
     for later in open {
-        let words = format!("waits for the backup {}", first.name);
+        let words = format!("waiting for backup {}", first.name);
         note(draft, later, waiting(later, words));
     }
     match given(&draft.orders().backup, &about(scope, first)) {
@@ -42,7 +42,7 @@ fn begin(draft: &mut Draft<'_>, scope: &Scope<'_>, backup: &Backup, standing: &S
     let status = match standing {
         Standing::Accepted => return ask(draft, scope, backup, Tries::default()),
         Standing::Unchecked(words) | Standing::Unavailable(words) => {
-            let words = format!("the destination is not yet accepted: {words}");
+            let words = format!("the destination has not been validated yet: {words}");
             waiting(backup, words)
         }
         // The user may have repaired the destination before asking for this backup, so only a later refusal counts.
@@ -50,7 +50,7 @@ fn begin(draft: &mut Draft<'_>, scope: &Scope<'_>, backup: &Backup, standing: &S
             refusal(scope, backup, words)
         }
         Standing::Refused { .. } => {
-            let words = "waits for a member to look at the destination again";
+            let words = "waiting for a member to recheck the destination";
             waiting(backup, words)
         }
     };
@@ -91,7 +91,7 @@ fn follow(draft: &mut Draft<'_>, scope: &Scope<'_>, backup: &Backup, order: &Ord
                 return ask(draft, scope, backup, tries);
             }
             let (member, words) = (short(order.ask.member), &failure.words);
-            waiting(backup, format!("{member}: {words}; it is tried again"))
+            waiting(backup, format!("{member}: {words}; retrying"))
         }
     };
     note(draft, backup, status);
@@ -140,8 +140,8 @@ fn found(status: TaskStoreBackupStatus) -> TaskStoreBackupStatus {
     let taken_at = status.taken_at.clone();
     let shown = taken_at.as_ref().map_or(String::new(), |at| clock(at.0));
     let words = format!(
-        "an earlier object of this name ordered this backup, which contains the store as of {shown}; for a new backup, \
-         choose another name"
+        "an earlier TaskStoreBackup with this name created this backup, which contains the store as of {shown}; use a \
+         different name to take a new backup"
     );
     TaskStoreBackupStatus {
         message: Some(words),

@@ -26,19 +26,19 @@ pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>) -> Standing {
         return look(draft, scope, Tries::default());
     };
     match &order.heard {
-        Heard::Nothing => Standing::Unchecked("a member looks at the destination".into()),
+        Heard::Nothing => Standing::Unchecked("checking the destination".into()),
         Heard::News(verdict) => match &verdict.lacks {
             // The check passed before a backup failed for good, so it says nothing about the rights of today.
             None if is_older(draft, order.given) => {
                 look(draft, scope, Tries::default());
-                Standing::Unchecked("a member looks at the destination again".into())
+                Standing::Unchecked("rechecking the destination".into())
             }
             None => {
                 draft.note_backup(|known| known.accepted = Some(scope.place.clone()));
                 Standing::Accepted
             }
             Some((right, why)) => {
-                let words = format!("backups need the right to {right}: {why}");
+                let words = format!("missing permission to {right}: {why}");
                 refuse(draft, scope, order, words, verdict.at)
             }
         },
@@ -68,7 +68,7 @@ fn refuse(
     tries.refused.retain(|member| able.contains(member));
     if tries.refused.len() < able.len() {
         look(draft, scope, tries);
-        return Standing::Unchecked("another member looks at the destination".into());
+        return Standing::Unchecked("checking the destination from another member".into());
     }
     // A user who asks for a backup now may have repaired the destination just before.
     let is_later = |backup: &&Backup| !is_over(backup.created, order.given);
@@ -97,7 +97,7 @@ fn look(draft: &mut Draft<'_>, scope: &Scope<'_>, tries: Tries) -> Standing {
         return Standing::Unchecked(nobody(draft).into());
     };
     draft.act(BackupAction::CheckDestination(ask));
-    Standing::Unchecked("a member looks at the destination".into())
+    Standing::Unchecked("checking the destination".into())
 }
 
 /// Returns the highest incarnation in the bucket, as reported by a member that outlived the loss with this nonce.

@@ -67,7 +67,7 @@ fn lacks(draft: &Draft<'_>, scope: &Scope<'_>, pod: &DrillPod, drill: &Drill) ->
     let ends = restored.restored_to.0;
     if let Some(shipped_to) = pod.shipped_to.filter(|shipped_to| *shipped_to > ends) {
         return Some(format!(
-            "the log in the bucket ends at {ends}, and was there up to {shipped_to} before: its last segments are gone"
+            "the log in the bucket ends at {ends} but was shipped up to {shipped_to}: its last segments are missing"
         ));
     }
     let restored = restored.log_id;
@@ -79,7 +79,7 @@ fn lacks(draft: &Draft<'_>, scope: &Scope<'_>, pod: &DrillPod, drill: &Drill) ->
     let newest = there.max_by_key(|backup| backup.status.log_id)?;
     (newest.status.log_id > Some(restored)).then(|| {
         format!(
-            "the backup {} is not in the bucket any more, and what is there ends before it",
+            "backup {} is missing from the bucket, and the remaining data is older",
             newest.name
         )
     })
@@ -129,7 +129,7 @@ fn record(draft: &mut Draft<'_>, mut drill: Drill) -> bool {
 fn never_started(draft: &mut Draft<'_>, pod: &DrillPod) -> Option<Drill> {
     let words = pod.pending.as_ref()?;
     let patience = pod.created + START_PATIENCE;
-    let words = format!("its pod did not start: {words}");
+    let words = format!("the pod did not start: {words}");
     let has_failed = draft.has_come(patience);
     has_failed.then(|| interrupted(patience, &pod.about, Some(words)))
 }
@@ -188,13 +188,13 @@ fn every(scope: &Scope<'_>) -> SignedDuration {
 
 /// Says what the last drills have shown, for the condition BackupVerified.
 pub fn verified(draft: &mut Draft<'_>, scope: &Scope<'_>) -> Said {
-    let (progress, never) = (draft.plan.backup(), "no drill has restored a backup yet");
+    let (progress, never) = (draft.plan.backup(), "no restore test has passed yet");
     let Some(last) = progress.last_drill else {
         return unknown(Reason::NotDrilled, never);
     };
     let why = last.message.as_deref().unwrap_or_default();
     if last.outcome == DrillOutcome::Failed {
-        let words = format!("a drill could not restore what is there: {why}");
+        let words = format!("restore test failed: {why}");
         return no(Reason::DrillFailed, words);
     }
     let Some(Time(passed)) = progress.last_verified else {
@@ -203,12 +203,12 @@ pub fn verified(draft: &mut Draft<'_>, scope: &Scope<'_>) -> Said {
     };
     let (overdue, at) = (passed.checked_add(every(scope) * 2), clock(passed));
     if draft.has_come(overdue.unwrap_or(Timestamp::MAX)) {
-        let words = format!("the last drill that restored all ended at {at}");
+        let words = format!("the last successful restore test finished at {at}");
         return no(Reason::DrillOverdue, words);
     }
     let words = match last.outcome {
         DrillOutcome::Passed => shown(&last),
-        _ => format!("a drill restored all at {at}; the last one did not finish: {why}"),
+        _ => format!("a restore test passed at {at}; the last one did not finish: {why}"),
     };
     yes(Reason::DrillPassed, words)
 }
@@ -216,19 +216,19 @@ pub fn verified(draft: &mut Draft<'_>, scope: &Scope<'_>) -> Said {
 /// Says what a drill that passed has restored, and compared it with.
 fn shown(drill: &Drill) -> String {
     let restored = drill.restorable.as_ref();
-    let restored = restored.map_or("what is there".to_owned(), |restored| {
+    let restored = restored.map_or("the latest backup".to_owned(), |restored| {
         let (backup, to, tasks) = (&restored.backup, restored.restored_to.0, restored.tasks);
         let to = clock(to);
-        format!("{backup} and the log behind it up to {to}: {tasks} tasks")
+        format!("{backup} and the log up to {to}: {tasks} tasks")
     });
     let compared = match (&drill.compared, &drill.gap) {
-        (Some(before), _) => format!("{before} and the log give the same state"),
+        (Some(before), _) => format!("replaying the log from {before} gives the same state"),
         (None, Some(gap)) => {
-            format!("the log from the previous backup to it is incomplete: {gap} is missing")
+            format!("the log since the previous backup is incomplete: {gap} is missing")
         }
         (None, None) => "there is no earlier backup to compare it with".into(),
     };
-    format!("a drill restored {restored}; {compared}")
+    format!("restore test passed: restored {restored}; {compared}")
 }
 
 /// Ends the drill of a cluster that is no longer backed up.

@@ -2,8 +2,7 @@
 //! backups, retention deletes old ones, and one member ships the log that follows them.
 //!
 //! ```text
-//!  destination ─accepted─▶ conduct ─▶ schedule ─▶ retention ─▶ shipping ─▶ drill
-//!  a member looks at it    the oldest   due runs     after each   one follower  a pod of its own
+//!  destination ─valid─▶ execution ─▶ schedule ─▶ retention ─▶ shipping ─▶ restore_test
 //! ```
 //!
 //! All of this consists of orders to members. They change the bucket, and never the store. A backup can be ordered
@@ -73,8 +72,8 @@ fn invalid(cluster: &TaskStoreCluster) -> (Option<String>, bool) {
     };
     let is_all = !of_schedule.contains(&first.field.as_ref());
     let what = match is_all {
-        true => "nothing is backed up",
-        false => "no backup is made on schedule",
+        true => "backups are disabled",
+        false => "scheduled backups are disabled",
     };
     (Some(format!("{what}: {first}")), is_all)
 }
@@ -86,7 +85,7 @@ fn unwanted(draft: &mut Draft<'_>) {
     if draft.plan.backup().shipper.is_none() {
         draft.note_backup(|known| *known = BackupStatus::default());
     }
-    let words = "the cluster's spec.backup names no destination";
+    let words = "the cluster has no backup destination (spec.backup)";
     for backup in draft.observed.backups.open() {
         let status = match draft.has_come(backup.created + GRACE) {
             true => failed(backup, words),
@@ -99,7 +98,7 @@ fn unwanted(draft: &mut Draft<'_>) {
 /// Tells open backups that a sleeping cluster begins nothing.
 pub fn put_off(draft: &mut Draft<'_>) {
     for backup in draft.observed.backups.open() {
-        let words = "waits until spec.hibernated of the cluster is taken back";
+        let words = "waiting for the cluster to resume from hibernation (spec.hibernated)";
         note(draft, backup, waiting(backup, words));
     }
 }

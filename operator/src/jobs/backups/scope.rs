@@ -132,9 +132,9 @@ pub fn failed(backup: &Backup, words: impl Into<String>) -> TaskStoreBackupStatu
 
 pub fn nobody(draft: &Draft<'_>) -> &'static str {
     match draft.leader {
-        None => "waits for a leader",
+        None => "waiting for a leader",
         Some(_) => {
-            "waits for a member that is caught up and was started with access to the destination"
+            "waiting for a member that is caught up and was started with access to the destination"
         }
     }
 }

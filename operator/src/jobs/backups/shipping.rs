@@ -76,16 +76,19 @@ fn follow(draft: &mut Draft<'_>, order: &Order<Shipped>) -> (Option<Tries>, Opti
         Heard::News(news) if !news.problem.is_empty() => {
             let now = Time(draft.now);
             draft.note_backup(|known| _ = known.unshipped_since.get_or_insert(now));
-            Some(format!("{member} does not ship the log: {}", news.problem))
+            Some(format!(
+                "log shipping from {member} is failing: {}",
+                news.problem
+            ))
         }
         Heard::News(news) if news.is_starting => match draft.has_come(news.since + START_MAX) {
             true => Some(format!(
-                "{member} does not ship the log yet: it writes the backup that the log goes on behind"
+                "log shipping from {member} has not started yet: it is writing the base backup"
             )),
             false => said(draft),
         },
         Heard::News(news) if !news.behind.is_zero() => Some(format!(
-            "{member} ships the log, and the bucket is more than a minute behind: it takes less than is written"
+            "log shipping from {member} is more than a minute behind: uploads are slower than writes"
         )),
         Heard::News(news) => {
             let was_unshipped = draft.plan.backup().unshipped_since.is_some();
@@ -99,7 +102,7 @@ fn follow(draft: &mut Draft<'_>, order: &Order<Shipped>) -> (Option<Tries>, Opti
         Heard::Failed(failure) => {
             // A member that restarts is back in a moment.
             let is_long = failures(order, failure) > 2;
-            let words = format!("{member} does not ship the log: {}", failure.words);
+            let words = format!("log shipping from {member} is failing: {}", failure.words);
             let words = is_long.then_some(words).or_else(|| said(draft));
             return (retry(draft, order, failure), words);
         }

@@ -3,7 +3,7 @@
 //! `spec.recovery.fromClaims`.
 //!
 //! ```text
-//! take ─▶ inspection, as in an adoption ─▶ begin: the volume that reaches furthest ─▶ Rewrite ─▶ Start
+//! label PVCs ─▶ inspect, as in an adoption ─▶ pick the most recent log ─▶ Rewrite ─▶ Start
 //! ```
 //!
 //! The volumes may be copies from different moments, and the originals may still be in use. So no member goes

@@ -82,7 +82,7 @@ fn leave(draft: &mut Draft<'_>) {
         let volume = observed.volume_of(pod.member);
         if is_left(pod.member, &pod.cluster_id) && !volume.is_some_and(Volume::is_in_use) {
             draft.withdraw_certificate(pod.member);
-            draft.act(PodAction::Delete(pod.seen(), PodEnd::GivenUp));
+            draft.act(PodAction::Delete(pod.seen(), PodEnd::Cancelled));
         }
     }
 }

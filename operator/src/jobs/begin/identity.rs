@@ -112,7 +112,7 @@ fn earlier_objects(draft: &Draft<'_>) -> Vec<String> {
     let pods = pods.filter(|pod| pod.owner == Owner::Other);
     let volumes = draft.observed.volumes.values();
     let volumes = volumes.filter(|it| it.owner == Owner::Other || it.life == Life::Deleting);
-    let volumes = volumes.map(|volume| format!("volume {}", volume.name));
+    let volumes = volumes.map(|volume| format!("PVC {}", volume.name));
     let pods = pods.map(|pod| format!("pod {}", pod.name));
     pods.chain(volumes).collect()
 }

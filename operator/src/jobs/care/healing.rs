@@ -155,8 +155,9 @@ fn old_node(draft: &Draft<'_>, pod: &Pod) -> &'static str {
         .any(|it| draft.observed.old_nodes.contains(it));
     match is_old && draft.cluster.spec.storage.access_mode == AccessMode::ReadWriteOncePod {
         true => {
-            "; before Kubernetes 1.32 many storage drivers leave ReadWriteOncePod volumes to root, and a member \
-             cannot write there: update the nodes, or create the cluster with storage.accessMode ReadWriteOnce"
+            "; before Kubernetes 1.32, many storage drivers leave ReadWriteOncePod volumes owned by root, so the \
+             member cannot write to them: upgrade the nodes, or create the cluster with storage.accessMode \
+             ReadWriteOnce"
         }
         false => "",
     }
@@ -171,11 +172,11 @@ fn missing_volume(draft: &Draft<'_>, volume: &Volume, trouble: &str) -> String {
     }
     let storage = &draft.cluster.spec.storage;
     let class = match &storage.class_name {
-        Some(class) => format!("the storage class {class}"),
+        Some(class) => format!("storage class {class}"),
         None => "the default storage class".to_owned(),
     };
     let size = &storage.size.0;
-    format!("; nothing provides the {size} of {class} (spec.storage) that its claim asks for")
+    format!("; its PVC is unbound: no {size} volume is available from {class} (spec.storage)")
 }
 
 /// Deletes a pod that ended and only holds its name.

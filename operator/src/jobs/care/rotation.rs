@@ -1,9 +1,9 @@
 //! Replaces the cluster's own CA with a new one, in three steps and without a restart.
 //!
 //! ```text
-//!            due, or               all members trust both,     all members use the new one,
-//!            spec.tls.rotate       clients had time to         clients had time to
-//!  one ──────────────────▶ OldSigns ────────────────▶ NewSigns ────────────────▶ one
+//!            CA expiring, or       all members trust both,     all members use the new CA,
+//!            spec.tls.rotate       overlap elapsed             overlap elapsed
+//!  one CA ───────────────▶ OldSigns ────────────────▶ NewSigns ────────────────▶ one CA
 //! ```
 //!
 //! `Authorities` says why each step is safe. Only the Secret of the CA holds the current step. Status repeats

@@ -1,8 +1,8 @@
 //! Recovers from the loss of a majority of voters, and only with the user's consent.
 //!
 //! ```text
-//! no leader, no quorum answers ─▶ offer: survivors, loss, nonce     the nonce stands for exactly these survivors
-//! spec.recovery.acknowledge    ─▶ StopMembers ▶ Rewrite ▶ Start     then an ordinary scale-out
+//! no leader, no quorum         ─▶ offer: survivors, loss, nonce     the nonce identifies exactly these survivors
+//! spec.recovery.acknowledge    ─▶ StopMembers ▶ Rewrite ▶ Start     then a normal scale-out
 //! ```
 //!
 //! The new incarnation is above all that are seen here, and above those that a survivor finds in the bucket.
@@ -35,7 +35,7 @@ pub fn plan(draft: &mut Draft<'_>) -> bool {
         Some(Job::Recover(RecoverStep::StopMembers(heir))) => stop(draft, heir),
         Some(Job::Recover(RecoverStep::Rewrite(heir))) => {
             // Another operator may have created an old pod again, because it acted late.
-            if are_gone(draft, heir.new, heir.source, PodEnd::MajorityLost)
+            if are_gone(draft, heir.new, heir.source, PodEnd::QuorumLost)
                 && rewrite(draft, heir, Start::Rewrite { from: heir.source }, None)
             {
                 draft.step(Job::Recover(RecoverStep::Start(heir)));
@@ -115,7 +115,7 @@ fn stop(draft: &mut Draft<'_>, heir @ Heir { new, source }: Heir) {
     if is_untouched {
         draft.act(MemberAction::ConfirmLoss(survivors));
     }
-    if are_gone(draft, new, source, PodEnd::MajorityLost) {
+    if are_gone(draft, new, source, PodEnd::QuorumLost) {
         raise(draft, &draft.identity.cluster_id, new);
         draft.step(Job::Recover(RecoverStep::Rewrite(heir)));
     }

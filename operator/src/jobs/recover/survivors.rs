@@ -74,8 +74,8 @@ pub fn assess(draft: &Draft<'_>) -> Assessed {
     offer.source = Some(source);
     let LogId { term, index } = reach.last;
     offer.loss_bound = Some(format!(
-        "what was acknowledged after entry {} and is not in the log of {}, which ends at {term}.{index}: only {} can \
-         have it",
+        "writes acknowledged after entry {} that are missing from the log of {}, which ends at {term}.{index}; only \
+         {} can have them",
         reach.committed_index,
         short(source),
         list(&offer.missing)

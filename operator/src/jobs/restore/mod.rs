@@ -1,7 +1,7 @@
 //! Starts a cluster from the contents of a bucket, as a TaskStoreRestore has ordered.
 //!
 //! ```text
-//! Fill ─▶ Start     one volume is filled offline and belongs to the only voter; then an ordinary scale-out
+//! Fill ─▶ Start     one volume is restored offline for a single voter; then a normal scale-out
 //! ```
 //!
 //! The new incarnation is above that of the store that was backed up, so tokens and revisions continue above
@@ -124,7 +124,7 @@ fn fill(draft: &mut Draft<'_>, step: First) {
         }
     } else if observed.restore == Some(Restore::Ended) {
         // The pod must go, because its next container could still succeed where this one has failed.
-        draft.end_pod(first, PodEnd::GivenUp);
+        draft.end_pod(first, PodEnd::Cancelled);
         ordered(draft);
     } else {
         draft.wait(Waiting::Restore(first, report.filled.clone()));
@@ -142,7 +142,7 @@ fn take_over(draft: &mut Draft<'_>, First { new, before }: First) {
         return draft.act(VolumeAction::Hand(volume.seen(), new));
     }
     draft.withdraw_certificate(volume.member);
-    if !draft.end_pod(volume.member, PodEnd::GivenUp) {
+    if !draft.end_pod(volume.member, PodEnd::Cancelled) {
         draft.wait(Waiting::Restore(new, None));
     }
 }

@@ -290,7 +290,7 @@ impl World {
             })) => return self.label_pod(*member, version),
             Action::Pod(PodAction::Delete(Seen { member, uid, .. }, why)) => {
                 if let Some(pod) = self.objects.pods.values_mut().find(|pod| pod.uid == *uid) {
-                    if *why == PodEnd::MajorityLost && pod.life == Life::Present {
+                    if *why == PodEnd::QuorumLost && pod.life == Life::Present {
                         let cluster = self.cluster.as_ref().expect("checked");
                         let status = cluster.status.clone().unwrap_or_default();
                         let nonce = status.recovery.and_then(|offer| offer.nonce);
@@ -298,14 +298,14 @@ impl World {
                         assert_eq!(cluster.spec.recovery.acknowledge, nonce);
                         assert_eq!(self.raft.leader, None, "a leader loses its pod");
                     }
-                    if *why == PodEnd::GivenUp {
+                    if *why == PodEnd::Cancelled {
                         let is_new = self.raft.config.is_none();
                         assert!(
                             is_new || pod.start == Start::Restore,
                             "a member loses its pod"
                         );
                     }
-                    if *why == PodEnd::GoesBack {
+                    if *why == PodEnd::InPlaceRestore {
                         let status = self.cluster.as_ref().and_then(|known| known.status.clone());
                         let operation = status.and_then(|status| status.operation);
                         let kind = operation.map(|operation| operation.job.kind());

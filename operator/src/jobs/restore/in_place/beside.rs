@@ -33,7 +33,7 @@ fn fill(draft: &mut Draft<'_>, order: &InPlace, job @ Ordered { new, .. }: Order
         // Members of an earlier try are retired only by a leader, and may hold the only place that this one fits on.
         let pods = observed.present_pods();
         for pod in pods.filter(|pod| pod.start == Start::Restore && pod.member != new) {
-            draft.act(PodAction::Delete(pod.seen(), PodEnd::GivenUp));
+            draft.act(PodAction::Delete(pod.seen(), PodEnd::Cancelled));
         }
     }
     if spare(draft, new).is_none() {
@@ -64,14 +64,14 @@ fn fill(draft: &mut Draft<'_>, order: &InPlace, job @ Ordered { new, .. }: Order
         (Some(report), _) if report.begins_alone(new) => ready(draft, order, job, report),
         // The restore must end some time, because no member is replaced meanwhile.
         (_, Some(Filled::Failing(words))) if draft.is_overdue() => {
-            let words = format!("nothing was read from the bucket for long: {words}");
+            let words = format!("timed out reading from the bucket: {words}");
             note(draft, order, RestorePhase::Failed, words);
         }
         (None, _) if draft.is_overdue() && waits.is_some() => {
             let trouble = waits.and_then(|pod| pod.trouble.as_ref());
-            let words = trouble.map_or("the kubelet does not say why", Trouble::words);
+            let words = trouble.map_or("the kubelet reports no reason", Trouble::words);
             let new = short(new);
-            let words = format!("the pod of {new} has not started for long: {words}");
+            let words = format!("timed out waiting for the pod of {new} to start: {words}");
             note(draft, order, RestorePhase::Failed, words);
         }
         // The new member has reported before, and will be heard again in a moment.
@@ -138,8 +138,8 @@ fn ends_before(draft: &Draft<'_>, order: &InPlace, restored: &Restored) -> Optio
     (is_own && wanted.upto.time.is_some() && draft.leader.is_some()).then(|| {
         let (ends, index) = (restored.restored_to.0, restored.log_id.index);
         format!(
-            "the cluster serves, and the bucket holds nothing later than {ends}: what came between that and spec.upto.time \
-             would be lost too; if that is meant, set spec.upto.index to {index} instead"
+            "the cluster is serving and the bucket ends at {ends}, so writes between then and spec.upto.time would be \
+             lost too; to accept that, set spec.upto.index to {index} instead"
         )
     })
 }
@@ -170,7 +170,7 @@ fn back_up(draft: &mut Draft<'_>, order: &InPlace) -> Safety {
     if let Some(backup) = objects.find(is_wanted).filter(|_| may_be_made) {
         let name = &backup.name;
         return Safety::Under(format!(
-            "waits for the backup {name}, which was asked for before; without it once that is deleted"
+            "waiting for backup {name}, which was requested before this restore; delete it to continue without it"
         ));
     }
     if !order.safety_backup {
@@ -179,20 +179,20 @@ fn back_up(draft: &mut Draft<'_>, order: &InPlace) -> Safety {
     let name = names::safety_backup(cluster, draft.identity.incarnation, &order.uid);
     let Some(backup) = draft.observed.backups.objects.get(&name) else {
         draft.act(BackupAction::Create { name: name.clone() });
-        return Safety::Under(format!("waits for the backup {name}"));
+        return Safety::Under(format!("waiting for backup {name}"));
     };
     let status = &backup.status;
     let words = status.message.clone().unwrap_or_default();
     match status.phase {
         BackupPhase::Completed if status.is_found() => Safety::Failed(format!(
-            "nothing was stopped, because somebody has deleted the backup {name} after it was made: {words}"
+            "the cluster was not stopped, because safety backup {name} was deleted after it completed: {words}"
         )),
         BackupPhase::Completed => Safety::Given,
         BackupPhase::Failed => Safety::Failed(format!(
-            "nothing was stopped, because the backup {name} has failed: {words}"
+            "the cluster was not stopped, because safety backup {name} failed: {words}"
         )),
-        _ if words.is_empty() => Safety::Under(format!("waits for the backup {name}")),
-        _ => Safety::Under(format!("waits for the backup {name}: {words}")),
+        _ if words.is_empty() => Safety::Under(format!("waiting for backup {name}")),
+        _ => Safety::Under(format!("waiting for backup {name}: {words}")),
     }
 }
 
@@ -201,7 +201,7 @@ fn take_back(draft: &mut Draft<'_>, new: MemberId) {
     let (pod, volume) = (draft.observed.pod_of(new), draft.observed.volume_of(new));
     // A volume that does not go is held by a pod, which the caches do not show yet.
     let is_held = pod.is_none() && volume.is_some_and(|volume| volume.life == Life::Deleting);
-    let has_ended = !draft.end_pod(new, PodEnd::GivenUp);
+    let has_ended = !draft.end_pod(new, PodEnd::Cancelled);
     if let Some(volume) = spare(draft, new) {
         draft.act(VolumeAction::Delete(volume.seen()));
     } else if has_ended && !is_held && draft.withdraw_certificate(new) {
@@ -217,7 +217,7 @@ fn end(draft: &mut Draft<'_>, order: Option<&InPlace>, new: MemberId) {
         None if serves => draft.finish(),
         Some(order) if serves => note(draft, order, RestorePhase::Completed, String::new()),
         Some(order) => {
-            let words = format!("waits for {} to serve", short(new));
+            let words = format!("waiting for {} to start serving", short(new));
             note(draft, order, RestorePhase::Starting, words);
         }
         None => {}

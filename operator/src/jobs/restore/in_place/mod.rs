@@ -1,10 +1,10 @@
 //! Takes an existing store back to what a bucket holds, as a TaskStoreRestore has ordered it.
 //!
 //! ```text
-//! Fill ▶ StopMembers ▶ Retire ▶ Start        then a scale-out like any other
-//! │      │             └ the old volumes are kept, and nobody starts on them again
-//! │      └ every pod of the store as it was ends, and its end is confirmed or accepted
-//! └ beside the store, which serves: a new member fills a volume of its own; then the store is backed up
+//! Fill ▶ StopMembers ▶ Retire ▶ Start        then a normal scale-out
+//! │      │             └ the old PVCs are kept but never used again
+//! │      └ all old pods are deleted, and confirmed or accepted as gone
+//! └ while the store serves, a new member restores into its own volume; then the safety backup is taken
 //! ```
 //!
 //! So an order that cannot be carried out fails while the store is still untouched. The backup is made last, so that
@@ -32,7 +32,7 @@ pub fn begin(draft: &mut Draft<'_>) {
     // A restore whose source is not resolved yet says itself what it waits for.
     for other in &draft.observed.in_place {
         if other.uid != next.uid && other.order.is_some() {
-            let words = format!("waits for the TaskStoreRestore {}", next.name);
+            let words = format!("waiting for TaskStoreRestore {}", next.name);
             note(draft, other, RestorePhase::Pending, words);
         }
     }
@@ -86,10 +86,13 @@ fn show(draft: &mut Draft<'_>, order: &InPlace) {
     let (phase, words) = match draft.leader {
         Some(_) => (
             RestorePhase::Completed,
-            "the cluster has gone back already; to go back again, name its identity as it is now in another \
-             TaskStoreRestore",
+            "the cluster was already restored; to restore it again, create a new TaskStoreRestore with its current \
+             identity",
         ),
-        None => (RestorePhase::Starting, "waits for the cluster to serve"),
+        None => (
+            RestorePhase::Starting,
+            "waiting for the cluster to start serving",
+        ),
     };
     let status = TaskStoreRestoreStatus {
         phase,
@@ -105,8 +108,8 @@ fn refusal(draft: &Draft<'_>, order: &InPlace) -> Option<String> {
     let name = cluster_name(draft.cluster);
     if order.identity != draft.identity.lineage() {
         return Some(format!(
-            "cluster.inPlace.identity does not name the cluster {name} as it is now: its clusterId and incarnation are \
-             in status.identity of the TaskStoreCluster"
+            "cluster.inPlace.identity does not match the current identity of cluster {name}: copy clusterId and \
+             incarnation from status.identity of the TaskStoreCluster"
         ));
     }
     if let Some(words) = no_way_back(draft, order) {
@@ -115,7 +118,7 @@ fn refusal(draft: &Draft<'_>, order: &InPlace) -> Option<String> {
     let has_no_place = order.safety_backup && draft.cluster.spec.backup.is_none();
     has_no_place.then(|| {
         format!(
-            "there is no place for a backup of {name} as it is now: give it a spec.backup, or set \
+            "cluster {name} has no destination for the safety backup: set its spec.backup, or set \
              cluster.inPlace.safetyBackup to false"
         )
     })
@@ -125,7 +128,7 @@ fn refusal(draft: &Draft<'_>, order: &InPlace) -> Option<String> {
 fn obstacle(draft: &Draft<'_>) -> Option<String> {
     if let Some(kind) = draft.job().map(Job::kind) {
         return Some(format!(
-            "waits for the operation {kind:?} of the cluster to end"
+            "waiting for the cluster's {kind:?} operation to finish"
         ));
     }
     let shipping = draft.orders().shipped();
@@ -138,21 +141,21 @@ fn obstacle(draft: &Draft<'_>) -> Option<String> {
     let is_unshipped = backup.unshipped_since.is_some() || !is_shipped || is_behind;
     if draft.leader.is_some() && (is_unshipped || problem.is_some()) {
         // A restore now would silently lose the writes that are not in the bucket yet.
-        let says = problem.map_or(String::new(), |words| format!(", which says: {words}"));
+        let says = problem.map_or(String::new(), |words| format!(" (last error: {words})"));
         return Some(format!(
-            "waits until the log is shipped{says}; with spec.backup.logShipping set to false the store goes back to what \
-             is in the bucket now"
+            "waiting for log shipping to catch up{says}; set spec.backup.logShipping to false to restore from what \
+             the bucket has now"
         ));
     }
     let is_changing = draft.is_changing();
-    is_changing.then(|| "waits for a change of the cluster's members to end".into())
+    is_changing.then(|| "waiting for a membership change to finish".into())
 }
 
 /// Tells the ordered restores that a sleeping cluster begins nothing.
 pub fn put_off(draft: &mut Draft<'_>) {
     let resolved = draft.observed.in_place.iter();
     for order in resolved.filter(|order| order.order.is_some()) {
-        let words = "waits until spec.hibernated of the cluster is taken back";
+        let words = "waiting for the cluster to resume from hibernation (spec.hibernated)";
         note(draft, order, RestorePhase::Pending, words.into());
     }
 }

@@ -31,8 +31,8 @@ pub fn no_way_back(draft: &Draft<'_>, order: &InPlace) -> Option<String> {
     let is_to_the_end =
         wanted.source.lineage == order.identity && wanted.upto == RestoreUpto::default();
     (is_to_the_end && draft.leader.is_some()).then(|| {
-        "the cluster serves, and goes back only as far as it is told: set spec.upto.time to the last good moment, or \
-         spec.upto.index to the index in the status.logId of a backup"
+        "the cluster is serving, so an in-place restore needs a recovery target: set spec.upto.time to the last good \
+         time, or spec.upto.index to the status.logId.index of a backup"
             .into()
     })
 }

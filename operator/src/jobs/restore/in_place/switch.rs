@@ -38,7 +38,7 @@ fn stop(draft: &mut Draft<'_>, job @ Ordered { new, .. }: Ordered) {
     }
     // This pod has filled the volume. The pod that serves needs its name.
     draft.end_pod(new, PodEnd::Rewritten);
-    if incarnation::are_gone(draft, new, new, PodEnd::GoesBack) {
+    if incarnation::are_gone(draft, new, new, PodEnd::InPlaceRestore) {
         incarnation::raise(draft, &draft.identity.cluster_id, new);
         draft.step(Job::RestoreInPlace(InPlaceStep::Retire(job)));
     }
@@ -47,7 +47,7 @@ fn stop(draft: &mut Draft<'_>, job @ Ordered { new, .. }: Ordered) {
 /// Marks the restored volume as the store's, and retires all others.
 fn retire(draft: &mut Draft<'_>, job @ Ordered { new, .. }: Ordered) {
     // Another operator may have created an old pod again, because it acted late.
-    if !incarnation::are_gone(draft, new, new, PodEnd::GoesBack) {
+    if !incarnation::are_gone(draft, new, new, PodEnd::InPlaceRestore) {
         return;
     }
     match draft.observed.volume_of(new) {
