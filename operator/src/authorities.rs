@@ -1,4 +1,4 @@
-//! The certificate authorities (CAs) of one cluster: one at rest, two while a new one replaces the old one.
+//! The certificate authorities (CAs) of one cluster: normally one, and two during a rotation.
 //!
 //! ```text
 //!          requested or due       all have loaded it        all have loaded it
@@ -6,9 +6,9 @@
 //!   a signs                 a signs                   b signs, the key of a is gone
 //! ```
 //!
-//! Members in neighbouring states trust each other's certificates; members that are further apart do not. So
-//! the rotation leaves a state only when no member is in the state before it. The first CA of a bundle signs,
-//! so the bundle that a member reports also tells which CA signed the member's own certificate.
+//! Members in adjacent states trust each other's certificates; members further apart do not. So the rotation advances
+//! only when no member is still in the previous state. The first CA of a bundle signs, so a member's reported bundle
+//! also shows which CA signed its certificate.
 //!
 //! When the key of a is lost, b follows in the same way. In the state [a, b], certificates that a has signed
 //! stay in use, and b signs only those that are missing or due.
@@ -28,7 +28,7 @@ pub struct Authorities {
     /// The CA that signs new certificates.
     pub signer: Pair,
     pub other: Option<Other>,
-    /// Value of `spec.tls.rotate` that the newest CA was made for.
+    /// Value of `spec.tls.rotate` when the newest CA was generated.
     pub made_for: Option<String>,
 }
 
@@ -62,8 +62,7 @@ impl Authorities {
         }
     }
 
-    /// Returns the certificate that the operator shows to members' admin ports, with the CAs that it checks them with. It
-    /// is kept in memory only.
+    /// Issues the operator's client certificate for the members' admin ports. It is kept in memory only.
     pub fn operator_tls(
         &self,
         cluster_id: &str,
@@ -79,7 +78,7 @@ impl Authorities {
         })
     }
 
-    /// Returns what decisions know of the CAs. `own_expires` is of the certificate that the operator shows to members.
+    /// Converts to the form that the plan reads. `own_expires` is the expiry of the operator's client certificate.
     pub fn facts(
         &self,
         cluster: &TaskStoreCluster,
@@ -116,8 +115,7 @@ impl Authorities {
         })
     }
 
-    /// Returns the next state of the rotation. `next` makes the new CA, with the `spec.tls.rotate` that it is
-    /// for. It is called only when a rotation begins.
+    /// Returns the next state of the rotation. `next` generates the new CA and is called only when a rotation starts.
     pub fn advanced<E>(
         mut self,
         next: impl FnOnce() -> Result<(Pair, Option<String>), E>,
@@ -145,7 +143,7 @@ pub fn fingerprints(bundle_pem: &str) -> Vec<String> {
     certificates.map(|pem| sha256_hex(&pem.contents)).collect()
 }
 
-/// Joins bundles, and leaves out what is no certificate or was there before.
+/// Concatenates bundles, dropping duplicates and anything that is not a certificate.
 pub fn joined<'a>(bundles: impl IntoIterator<Item = &'a String>) -> String {
     const END: &str = "-----END CERTIFICATE-----";
     let mut found: Vec<&str> = Vec::new();
@@ -164,7 +162,7 @@ mod tests {
     use crate::certificates::authority;
 
     #[test]
-    fn neighbouring_states_trust_each_others_signer_and_the_circle_closes() {
+    fn adjacent_rotation_states_trust_each_others_signer() {
         let now = Timestamp::from_second(1_795_000_000).unwrap();
         let mint = || Ok::<_, CertificateError>((authority("uid", now)?, Some("leaked".into())));
         let first = Authorities::one(authority("uid", now).unwrap(), None);

@@ -1,9 +1,8 @@
-//! How long to wait before the next try.
+//! Exponential backoff with jitter.
 
 use std::time::Duration;
 
-/// Returns the wait after a number of failures in a row. It doubles from `min` to `max`, with jitter so that many do not
-/// try again at the same moment.
+/// Doubles from `min` to `max` with each consecutive failure, with ±25% jitter.
 pub fn backoff(failures: u32, min: Duration, max: Duration) -> Duration {
     let doubled = min.saturating_mul(1 << failures.saturating_sub(1).min(16));
     let jitter = 0.75 + fastrand::f64() / 2.0;

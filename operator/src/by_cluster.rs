@@ -1,4 +1,4 @@
-//! The memory of this process, with an entry for each cluster.
+//! Per-cluster in-memory state.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -18,15 +18,14 @@ impl<T: Default> ByCluster<T> {
         Arc::new(Self { known, news })
     }
 
-    /// Reads or changes what is known of one cluster.
     pub fn with<R>(&self, key: &Key, read: impl FnOnce(&mut T) -> R) -> R {
         read(self.all().entry(key.clone()).or_default())
     }
 
-    /// Changes what is known of one cluster, and starts a pass over it if `is_news` returns true.
+    /// Updates a cluster's state, and triggers a reconcile if the closure returns true.
     pub async fn tell(&self, key: &Key, is_news: impl FnOnce(&mut T) -> bool) {
         if self.with(key, is_news) {
-            // An error means that the controller has ended, so there is nothing left to wake.
+            // This fails only after the controller has stopped.
             let _ = self.news.send(key.clone()).await;
         }
     }

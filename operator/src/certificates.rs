@@ -1,9 +1,8 @@
-//! Makes keys and certificates: the cluster's own CA, the members' certificates with synthetic names, and the
-//! certificate of the client port.
+//! Generates keys and certificates: the cluster's CA, member certificates with synthetic names, and the client port's
+//! certificate.
 //!
-//! The peer and admin ports trust this CA only. A user's certificate cannot carry our synthetic names, so the
-//! spec can replace the certificate of the client port alone. Making a key needs randomness; everything else
-//! here is deterministic.
+//! The peer and admin ports trust only this CA. A user's certificate cannot carry the synthetic names, so the spec can
+//! replace only the client port's.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -18,9 +17,9 @@ use x509_parser::extensions::GeneralName;
 
 use crate::world::{AUTHORITY_LIFE, cluster_name, namespace};
 
-/// Certificates are valid from this long before they were made, because the clocks of nodes differ.
+/// Certificates are backdated by this much.
 const CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(10);
-/// The names under which an app in a member's pod calls it.
+/// The names that an app uses to reach its sidecar.
 const LOCAL_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
 /// A certificate and its key, in PEM.
@@ -31,7 +30,6 @@ pub struct Pair {
 }
 
 impl Pair {
-    /// Makes a key, and has its certificate signed.
     fn signed(sign: impl FnOnce(&KeyPair) -> Result<Certificate, rcgen::Error>) -> Result<Self> {
         let key = KeyPair::generate()?;
         Ok(Self {
@@ -67,8 +65,8 @@ pub fn authority(cluster_id: &str, now: Timestamp) -> Result<Pair> {
     Pair::signed(|key| params.self_signed(key))
 }
 
-/// Returns the names that clients use: the Service in all its spellings, each member behind it, localhost for apps in a
-/// member's pod, and those that the spec adds.
+/// Returns the client port's names: every form of the Service name, each member, localhost for sidecar mode, and
+/// `spec.tls.hostNames`.
 pub fn client_names(cluster: &TaskStoreCluster) -> Vec<String> {
     let (name, namespace) = (cluster_name(cluster), namespace(cluster));
     let service = names::client_service(name);
@@ -86,8 +84,7 @@ pub fn client_names(cluster: &TaskStoreCluster) -> Vec<String> {
     ours.into_iter().chain(local).chain(asked).collect()
 }
 
-/// Returns the names that the client port's certificate must have at once. A certificate that lacks one of them is
-/// issued again; others are added at the next renewal.
+/// Returns the names whose absence forces a reissue. Others are added at the next renewal.
 pub fn needed_names(cluster: &TaskStoreCluster) -> BTreeSet<String> {
     // An app in a member's pod may call it by name or by address.
     let local = cluster.spec.template.as_ref().map(|_| LOCAL_NAMES);
@@ -96,7 +93,7 @@ pub fn needed_names(cluster: &TaskStoreCluster) -> BTreeSet<String> {
     local.chain(asked.map(|name| comparable(name))).collect()
 }
 
-/// Returns a name as [`names_of`] returns it.
+/// Normalizes a name the way [`names_of`] does.
 fn comparable(name: &str) -> String {
     let address = name.parse::<IpAddr>();
     address.map_or_else(|_| name.to_lowercase(), |address| address.to_string())
@@ -132,7 +129,7 @@ pub fn expires(certificate_pem: &[u8]) -> Result<Timestamp> {
     read().map_err(|error| CertificateError::Read(error.to_string()))
 }
 
-/// Issues a certificate for these names, which its holder may show as a server and as a client.
+/// Issues a certificate for both server and client authentication.
 pub fn leaf(
     authority: &Pair,
     names: Vec<String>,
@@ -172,7 +169,7 @@ mod tests {
     const HOUR: SignedDuration = SignedDuration::from_hours(1);
 
     #[test]
-    fn a_member_certificate_carries_its_synthetic_name_and_runs_out_in_time() {
+    fn a_member_certificate_has_its_synthetic_name_and_lifetime() {
         let now = Timestamp::from_second(1_790_000_000).unwrap();
         let ca = authority("uid", now).unwrap();
         let name = names::member_tls_name("uid", crds::MemberId::new(1, 3));
@@ -183,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_may_use_the_names_that_the_spec_adds_and_an_app_its_members_address() {
+    fn the_client_certificate_covers_extra_host_names_and_localhost() {
         let now = Timestamp::from_second(1_790_000_000).unwrap();
         let ca = authority("uid", now).unwrap();
         let cluster = fixtures::cluster(json!({

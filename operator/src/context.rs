@@ -1,4 +1,4 @@
-//! State that all passes of this process share.
+//! State that all reconciles share.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -26,41 +26,39 @@ pub struct Context {
     pub role: watch::Receiver<Role>,
     /// Image for clusters that do not set `spec.image`.
     pub default_image: String,
-    /// Lifetimes of certificates.
     pub lives: Lives,
     pub signer: SignerClient,
-    /// Whether the caches of the watches have been filled.
+    /// Whether the watch caches have synced.
     pub is_ready: AtomicBool,
     held: Arc<ByCluster<Held>>,
 }
 
-/// The facts about one cluster that no watch reports, mostly about its Secrets. If they are
-/// lost, a few requests are repeated.
+/// What no watch reports about a cluster, mostly its Secrets. Losing this only repeats a few requests.
 #[derive(Default)]
 pub struct Held {
-    /// UID of the cluster that the facts belong to. A later cluster of the same name has other Secrets.
+    /// Detects a recreated cluster, which has different Secrets.
     pub cluster_uid: String,
     pub facts: Credentials,
     pub answers: Answers,
-    /// `spec.access.revoked` when the API server was last asked for the keys of tokens because of it.
+    /// `spec.access.revoked` at the last refresh of the token signing keys.
     pub revoked: Option<String>,
     pub authorities: Option<Authorities>,
     /// Client certificate and CA bundle for the members' admin ports.
     pub tls: Option<ClientTls>,
     /// Generation of the last spec whose pod the API server accepted in a dry run.
     pub proven_generation: Option<i64>,
-    /// The resourceVersion that our last status update replaced. A pass that still sees it has a stale cache.
+    /// The resourceVersion that our last status update replaced. A reconcile that still sees it has a stale cache.
     pub replaced_version: Option<String>,
-    /// Whether the namespace is being deleted. That is final, so later passes do nothing.
+    /// The namespace is terminating. That is final, so later reconciles do nothing.
     pub namespace_ends: bool,
-    /// Whether members have reported, or could not be reached, since this process became leader.
+    /// Members have reported or failed to connect since this process became leader.
     pub has_listened: bool,
-    /// Number of passes that have failed in a row.
+    /// Consecutive failed reconciles.
     pub failures: u32,
 }
 
 impl Context {
-    /// `name` stands for this process in Events. `news` gets each cluster whose members have news.
+    /// `name` identifies this process in Events. Clusters sent to `trigger` are queued for a reconcile.
     pub fn new(
         client: kube::Client,
         name: String,
@@ -88,8 +86,7 @@ impl Context {
         *self.role.borrow() == Role::Leading
     }
 
-    /// Forgets an earlier cluster of the same name, which had other Secrets. Returns whether the namespace is being
-    /// deleted.
+    /// Resets the in-memory state if the cluster was recreated. Returns whether the namespace is terminating.
     pub fn renew(&self, cluster: &TaskStoreCluster) -> bool {
         self.held(&key(cluster), |held| {
             if held.cluster_uid != uid(cluster) {
@@ -105,19 +102,19 @@ impl Context {
         self.held.with(key, read)
     }
 
-    /// Forgets all Secrets and the signer of tokens, because the previous leader may have known newer ones.
+    /// Drops cached Secrets and token signing keys, because the previous leader may have seen newer ones.
     pub async fn take_over(&self) {
         self.held.all().clear();
         self.signer.forget().await;
     }
 
-    /// Ends all streams and orders, because a standby keeps only its watches.
+    /// Closes all streams and backup requests. A standby keeps only its watches.
     pub fn stand_by(&self) {
         self.members.all().clear();
         self.orders.all().clear();
     }
 
-    /// Forgets a deleted cluster, which ends its streams and orders.
+    /// Drops a deleted cluster's state, which closes its streams and backup requests.
     pub fn forget(&self, key: &Key) {
         self.members.all().remove(key);
         self.orders.all().remove(key);

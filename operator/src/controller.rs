@@ -1,4 +1,4 @@
-//! Watches Kubernetes objects, and queues a pass for the cluster that a change belongs to.
+//! Watches Kubernetes objects, and queues a reconcile of the cluster that each change belongs to.
 //!
 //! ```text
 //!  TaskStoreCluster ────────────────────────┐
@@ -10,9 +10,9 @@
 //!  leadership gained ──────────────────────▶┘
 //! ```
 //!
-//! There is one set of watches per namespace, or one for all namespaces: an install with Roles only may not
-//! watch the whole Kubernetes cluster. Owned objects are found by label, because retained volumes have no
-//! owner. A standby fills its caches and does nothing else, so that it can take over at once.
+//! There is one set of watches per namespace, or one for all, because an install with only Roles may not watch
+//! cluster-wide. Objects are matched by label, because retained PVCs have no owner. A standby keeps its caches synced,
+//! so that failover is immediate.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -44,13 +44,11 @@ use crate::reconcile::reconcile;
 use crate::world::{Key, key};
 use crate::{orphans, restores};
 
-/// Joins a burst of events into one pass. The delay is short, because a bootstrap takes some twenty passes in
-/// a row.
+/// Short, because a bootstrap takes about twenty consecutive reconciles.
 const DEBOUNCE: Duration = Duration::from_millis(10);
-/// Caps the passes that one set of watches runs at the same time. A pass mostly waits for the API server.
+/// Concurrent reconciles per set of watches. They mostly wait for the API server.
 const CONCURRENCY: u16 = 16;
-/// Capacity of the queue of clusters to reconcile. A full queue makes the watches wait; no wake-up is
-/// dropped.
+/// A full queue applies backpressure to the watches; nothing is dropped.
 const QUEUE: usize = 4_096;
 /// Nodes per list request. A Node object is large and little of it is kept, so small pages save memory.
 const NODES_PAGE: u32 = 50;
@@ -58,7 +56,7 @@ const NODES_PAGE: u32 = 50;
 const FILL_PATIENCE: Duration = Duration::from_secs(20);
 const BACKOFF_MIN: Duration = Duration::from_millis(200);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
-/// Time that passes in flight get to finish after SIGTERM.
+/// Time for running reconciles to finish after SIGTERM.
 const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Reconciles the clusters of these namespaces until `stop`. An empty list means all namespaces.
@@ -113,8 +111,8 @@ pub async fn run(
     ctx.stand_by();
 }
 
-/// Waits until the caches of one namespace are filled, then up to `FILL_PATIENCE` for the others. A namespace
-/// that is gone, or that this process may not read, must not keep the rest from being managed.
+/// Waits for one namespace's caches to sync, then up to `SYNC_TIMEOUT` for the others. A missing or forbidden namespace
+/// must not block the rest.
 async fn filled_in_time(areas: &[Area]) {
     let filling = areas.iter().map(|area| area.filling.wait());
     let mut filling: FuturesUnordered<_> = filling.collect();
@@ -131,8 +129,7 @@ struct Area {
     scope: Option<String>,
     clusters: Store<TaskStoreCluster>,
     caches: Caches,
-    /// Tracks the caches that passes need, until they are filled. A half-filled cache would make existing objects look
-    /// lost.
+    /// Tracks required caches until they have synced. A partial cache would make existing objects look lost.
     filling: TaskTracker,
     waker: mpsc::Sender<Key>,
 }
@@ -148,7 +145,7 @@ struct Watches<'a> {
 
 impl Watches<'_> {
     fn all(mut self) -> Area {
-        // The controller reads clusters from a store of kube. The cache beside it only tells which ones to wake.
+        // The controller reads clusters from kube's store. The extra cache only produces triggers.
         let (clusters, writer) = reflector::store();
         let slim = |cluster: &mut TaskStoreCluster| cluster.metadata.managed_fields = None;
         let events = self.events(watching()).modify(slim).reflect(writer);
@@ -166,7 +163,7 @@ impl Watches<'_> {
             nodes: Nodes::default(),
         };
         self.filling.close();
-        // An operator that is limited to some namespaces has no right to read nodes.
+        // A namespace-scoped operator has no permission to read nodes.
         if self.scope.is_none() {
             self.nodes(&caches);
         }
@@ -192,7 +189,7 @@ impl Watches<'_> {
         self.cache(events, Packed::from, is_needed)
     }
 
-    /// Fills a cache from a watch. Passes wait for the cache if it `is_needed`.
+    /// Fills a cache from a watch. Reconciles wait for it to sync if it `is_needed`.
     fn cache<K: OfCluster + Namespaced, V: Clone + Send + Sync + 'static>(
         &mut self,
         events: impl Events<K>,
@@ -211,9 +208,8 @@ impl Watches<'_> {
         cache
     }
 
-    /// Watches nodes, which is optional, so nothing waits for this cache. Without the right to read nodes,
-    /// members hand over leadership only when their pods are told to end, and voters that share a node stay
-    /// there.
+    /// Watching nodes is optional, so nothing waits for this cache. Without it, leadership moves only when a pod
+    /// terminates, and voters that share a node are not rebalanced.
     fn nodes(&mut self, caches: &Caches) {
         let config = watching().page_size(NODES_PAGE);
         let events = watcher(Api::all(self.client.clone()), config).default_backoff();
@@ -231,7 +227,7 @@ impl Watches<'_> {
 trait Events<K>: Stream<Item = watcher::Result<watcher::Event<K>>> + Send + 'static {}
 impl<K, S: Stream<Item = watcher::Result<watcher::Event<K>>> + Send + 'static> Events<K> for S {}
 
-/// Queues the clusters that each event wakes.
+/// Queues the clusters that each event affects.
 async fn wake_all<K: Resource<DynamicType = ()>>(
     events: impl Events<K>,
     waker: mpsc::Sender<Key>,
@@ -250,7 +246,7 @@ async fn wake_all<K: Resource<DynamicType = ()>>(
     }
 }
 
-/// Queues the cluster of each member that has news, in the area of its namespace.
+/// Routes triggers from members to the queue of their cluster's namespace.
 async fn route(areas: Arc<Vec<Area>>, mut news: mpsc::Receiver<Key>) {
     while let Some(cluster) = news.recv().await {
         let is_here = |area: &&Area| area.scope.as_ref().is_none_or(|scope| *scope == cluster.0);
@@ -260,8 +256,7 @@ async fn route(areas: Arc<Vec<Area>>, mut news: mpsc::Receiver<Key>) {
     }
 }
 
-/// Follows the leader election. A new leader queues every cluster; a former one closes its streams and
-/// orders.
+/// Follows the leader election. A new leader queues every cluster; a former one closes its connections to members.
 async fn follow_role(ctx: Arc<Context>, areas: Arc<Vec<Area>>) {
     let mut role = ctx.role.clone();
     loop {
@@ -273,7 +268,7 @@ async fn follow_role(ctx: Arc<Context>, areas: Arc<Vec<Area>>) {
                 ctx.take_over().await;
                 for area in areas.iter() {
                     let clusters = Vec::from_iter(area.clusters.state().iter().map(|it| key(it)));
-                    // A deleted cluster leaves its published CA, and backups that wait for it.
+                    // A deleted cluster leaves its CA ConfigMap and pending backups behind.
                     let (cas, backups) = (&area.caches.config_maps, &area.caches.backups);
                     for cluster in [clusters, cas.clusters(), backups.clusters()].concat() {
                         let _ = area.waker.send(cluster).await;
@@ -287,7 +282,7 @@ async fn follow_role(ctx: Arc<Context>, areas: Arc<Vec<Area>>) {
     }
 }
 
-/// Reconciles the clusters in the queue until `stop`, then finishes the passes in flight.
+/// Reconciles queued clusters until `stop`, then finishes the running reconciles.
 async fn work(
     ctx: Arc<Context>,
     area: Area,
@@ -334,8 +329,8 @@ fn reference((namespace, name): &Key) -> ObjectRef<TaskStoreCluster> {
     ObjectRef::new(name).within(namespace)
 }
 
-/// Deletes the published CA of a cluster that does not exist, and fails its open backups. They get a grace period,
-/// because the cluster may be created shortly after them.
+/// Deletes the CA ConfigMap of a missing cluster and fails its pending backups, after a grace period in which the
+/// cluster may still be created.
 async fn clear_up(ctx: Arc<Context>, area: Area, key: Key) {
     let caches = &area.caches;
     area.filling.wait().await;

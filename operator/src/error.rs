@@ -1,4 +1,4 @@
-//! The reasons why a pass ends early. A wait is not an error: it is part of the plan.
+//! Errors that end a reconcile early. Waiting is not an error: it is part of the plan.
 
 use crds::{MemberId, Reason};
 use kube::core::Status;
@@ -19,12 +19,12 @@ pub enum Error {
         #[source]
         source: kube::Error,
     },
-    /// The decision was based on an outdated version. The event of the newer version starts another pass.
+    /// The plan was based on an outdated version. The watch event for the newer one triggers another reconcile.
     #[error("{doing}: the object changed since this action was planned")]
     Stale { doing: &'static str },
     #[error("{kind} {name} exists and does not belong to this cluster")]
     NameTaken { kind: String, name: String },
-    /// Garbage collection has not deleted the object of an earlier cluster yet.
+    /// Garbage collection has not deleted a previous cluster's object yet.
     #[error("{kind} {name} still belongs to a previous cluster with this name")]
     Earlier { kind: String, name: String },
     #[error("{doing} on {}: {} ({:?})", short(*member), source.message(), source.code())]
@@ -48,8 +48,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// Returns the label value for metrics, and the reason to report in status. Errors without a reason resolve
-    /// themselves within moments.
+    /// Returns the metric label and the condition reason. Errors without a reason are transient.
     fn row(&self) -> (&'static str, Option<Reason>) {
         match self {
             Self::Kubernetes { .. } => ("kubernetes", Some(Reason::WaitingForApiServer)),
@@ -72,21 +71,18 @@ impl Error {
         self.row().1
     }
 
-    /// Whether the API server refuses every retry until a user grants a right, raises a quota or changes a
-    /// policy.
+    /// Whether retries will keep failing until someone grants a permission, raises a quota or changes a policy.
     pub fn is_refusal(&self) -> bool {
         self.answer().is_some_and(is_refusal)
     }
 
-    /// Whether the namespace is being deleted. Nothing can be created in it any more, and Kubernetes deletes
-    /// its objects without our help.
+    /// Nothing can be created in a terminating namespace, and Kubernetes deletes its objects by itself.
     pub fn says_namespace_ends(&self) -> bool {
         let details = self.answer().and_then(|status| status.details.as_ref());
         let mut causes = details.iter().flat_map(|details| &details.causes);
         causes.any(|cause| cause.reason == NAMESPACE_TERMINATING)
     }
 
-    /// Returns the API server's answer, if it gave one.
     pub fn answer(&self) -> Option<&Status> {
         match self {
             Self::Kubernetes {
@@ -98,12 +94,12 @@ impl Error {
     }
 }
 
-/// Whether an answer refuses the request itself: it is malformed, forbidden or invalid.
+/// Whether the request itself was rejected as malformed, forbidden or invalid.
 pub fn is_refusal(answer: &Status) -> bool {
     matches!(answer.code, 400 | 403 | 422)
 }
 
-/// Returns the API server's own sentence, or what went wrong with the request.
+/// Prefers the API server's own message.
 fn said(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) if !status.message.is_empty() => status.message.clone(),
@@ -139,9 +135,9 @@ pub fn kubernetes(doing: &'static str) -> impl FnOnce(kube::Error) -> Error {
 mod tests {
     use super::*;
 
-    /// The answers are copied from an API server of version 1.35.
+    /// The responses are from a Kubernetes 1.35 API server.
     #[test]
-    fn a_namespace_that_ends_is_told_from_a_right_that_is_missing() {
+    fn a_terminating_namespace_differs_from_a_missing_permission() {
         let refused = |details: serde_json::Value| {
             let status = serde_json::json!({
                 "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",

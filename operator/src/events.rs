@@ -1,4 +1,4 @@
-//! Publishes Kubernetes Events: one for each real change, worded by its action.
+//! Publishes a Kubernetes Event for each action that changes something.
 
 use crds::status::{BackupStatus, DrillOutcome};
 use crds::{TaskStoreCluster, TaskStoreClusterStatus};
@@ -9,7 +9,7 @@ use tracing::debug;
 use crate::actions::Action;
 use crate::world::{clock, recorded};
 
-/// Length limits of the API server, which refuses Events with longer texts.
+/// The API server rejects Events with longer fields.
 const ACTION_BYTES_MAX: usize = 128;
 const NOTE_BYTES_MAX: usize = 1_024;
 
@@ -28,14 +28,14 @@ impl Events {
         self.tell(to, event(action));
     }
 
-    /// Publishes what a new status reveals. Call it after the status was written.
+    /// Publishes Events for changes in the status. Call it after the status was written.
     pub fn written(&self, cluster: &TaskStoreCluster, status: &TaskStoreClusterStatus) {
         for event in news(recorded(cluster).backup.as_ref(), status) {
             self.tell(cluster, event);
         }
     }
 
-    /// Publishes an Event in the background, so that it never delays a pass.
+    /// Runs in the background, so that it never delays a reconcile.
     fn tell(&self, to: &impl Resource<DynamicType = ()>, event: Event) {
         let (recorder, reference) = (self.0.clone(), to.object_ref(&()));
         tokio::spawn(async move {
@@ -46,8 +46,7 @@ impl Events {
     }
 }
 
-/// Returns the Event of an action. Events that differ only in their note are counted as one and keep the
-/// first note, so the `action` field carries the details as well.
+/// Events that differ only in their note are deduplicated and keep the first note, so the details go into `action` too.
 fn event(action: &Action) -> Event {
     let row = action.row();
     let note = format!("{}: {}", row.words, row.is_safe_because);
@@ -68,8 +67,7 @@ fn built(type_: EventType, reason: &str, action: String, note: String) -> Event 
     }
 }
 
-/// Returns Events for changes that no action causes and that only status reveals: a failed drill, and a new
-/// gap in the shipped log.
+/// Returns Events for changes that no action causes: a failed restore test, and a new gap in the shipped log.
 fn news(before: Option<&BackupStatus>, status: &TaskStoreClusterStatus) -> Vec<Event> {
     let Some(backup) = &status.backup else {
         return Vec::new();
@@ -108,7 +106,7 @@ mod tests {
     use crate::actions::{BackupAction, CertificateAction};
 
     #[test]
-    fn two_changes_of_one_kind_are_two_events_however_long_their_words_are() {
+    fn events_are_distinct_per_object_and_truncated() {
         let retired =
             |number| Action::from(CertificateAction::Delete(crds::MemberId::new(1, number)));
         assert_ne!(event(&retired(1)).action, event(&retired(2)).action);
@@ -125,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_drill_that_failed_and_a_gap_in_the_log_are_told_once() {
+    fn a_failed_restore_test_and_a_log_gap_produce_one_event_each() {
         let backup = |outcome: &str, gaps: &[&str]| -> BackupStatus {
             let gap = |minute| json!({"from": "2026-11-18T11:00:00Z", "to": format!("2026-11-18T11:{minute}:00Z")});
             let gaps: Vec<_> = gaps.iter().map(gap).collect();
@@ -164,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_backup_the_end_is_news_and_of_a_look_nothing() {
+    fn only_finished_backups_produce_events() {
         let is_news = |phase| {
             let status = TaskStoreBackupStatus {
                 phase,

@@ -1,4 +1,4 @@
-//! Objects that unit tests begin with.
+//! Fixtures for unit tests.
 
 use crds::{MemberId, TaskStoreCluster};
 use k8s_openapi::api::core::v1::Pod;

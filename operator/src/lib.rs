@@ -1,28 +1,33 @@
-//! The operator's library. Each reconcile pass observes a cluster, plans, applies the plan and reports
-//! status.
+//! The Kubernetes operator for TaskStore, and the `kubectl taskstore` plugin. `controller` watches objects and calls
+//! `reconcile` for each cluster that changed:
 //!
 //! ```text
-//!  API server ──watches──▶ observe ─┐            now              ┌─▶ creates, patches, deletes
-//!                                   ├─▶ world ─▶ jobs ─▶ actions ─▶ apply
-//!  members ──status streams──▶ clients           └─▶ status ─▶    └─▶ admin calls
+//!  spec ──admission──▶ accepted spec ─┐
+//!  API server ──watches──▶ observe ───┼─▶ world ─▶ plan ─▶ actions ─▶ apply ─▶ API server, members
+//!  members ──streams──▶ clients ──────┘             └────▶ status
 //!
-//!  world      plain data: the cluster as a pass sees it. It imports nothing but `crds`
-//!  resources  cluster and world ─▶ Kubernetes objects
-//!  actions    what can be done, each with its data, its words and why it is safe
-//!  jobs       world ─▶ actions: a folder for each job, and the phases in order
-//!  status     world and plan ─▶ what the cluster's status says
+//!  world      the observed state of one cluster, as plain data
+//!  resources  renders pods, PVCs, Services, Secrets and the PodDisruptionBudget (PDB)
+//!  plan       decides what to do next: scaling, failover, rollouts, backups, restores
+//!  actions    what the operator can do, each with its Event text and why it is safe
+//!  status     computes the cluster's status and conditions
 //! ```
 //!
-//! These five are pure: no async, no clock, no randomness, no client. Imports run one way in every folder:
-//! `cargo verify imports` checks it. `plugin` is `kubectl taskstore`: it reuses `observe` and `jobs`, and writes only
-//! `spec.restartedAt`.
+//! These five modules are pure: no async, clock, randomness or client. Imports run one way in every directory. Both
+//! rules are checked by `cargo verify imports`.
 //!
-//! Invariants: O1 plan is pure and total. O2 all progress is visible in Kubernetes or in Raft. O3 one
-//! disruptive action at a time; the operator never takes the live voters below quorum, except for one
-//! replica, hibernation, deletion, a restore in place and an acknowledged recovery. O4 a member whose state
-//! is unknown is not treated as dead. O5 data is deleted only on the user's explicit request. O6 every wait
-//! has a named reason in status. O7 a cluster at rest causes no writes. O8 the desired size comes from the
-//! spec alone. O9 reconcile never sleeps; it returns with `wake_at`.
+//! Invariants:
+//!
+//! - O1: `plan` is pure and total.
+//! - O2: all progress is stored in Kubernetes or in Raft.
+//! - O3: one disruptive action at a time. The operator never breaks the quorum, except for a single replica,
+//!   hibernation, deletion, an in-place restore and an acknowledged recovery.
+//! - O4: a member in an unknown state is not treated as dead.
+//! - O5: data is deleted only on the user's explicit request.
+//! - O6: every wait has a reason in status.
+//! - O7: a settled cluster causes no writes.
+//! - O8: the desired size comes only from the spec.
+//! - O9: a reconcile never sleeps; it requeues with `wake_at`.
 
 pub mod actions;
 pub mod apply;

@@ -1,4 +1,4 @@
-//! Opens the status streams to members, and waits for their first reports after this process became leader.
+//! Manages the status streams to members, and waits for their first reports after this process becomes leader.
 
 use crds::ConditionType;
 use crds::conditions::is_true;
@@ -8,11 +8,10 @@ use crate::apply::{Scope, apply};
 use crate::clients::streams;
 use crate::world::{identity, recorded};
 
-/// Returns true while the pass must wait for the members' first reports. An operator that has just become
-/// leader has no reports, and would take that for a lost quorum. So it opens the streams, and goes on once
-/// the leader has reported, or once each member has reported or could not be reached. Each of these events
-/// wakes the cluster. `was_opening` must be read before `observed` is built, because `observed` lacks the
-/// reports that arrive after that.
+/// Returns true while the reconcile must wait. A new operator leader has no reports yet and would mistake that for
+/// quorum loss. So it opens the streams and waits until the Raft leader has reported, or every member has reported or
+/// failed to connect. `was_opening` must be read before `observed` is built, because `observed` lacks any later
+/// reports.
 pub async fn listens_first(scope: &Scope<'_>, was_opening: bool) -> bool {
     let (cluster, status) = (scope.cluster, recorded(scope.cluster));
     let is_initialized = identity(cluster).is_some_and(|identity| identity.initialized);
@@ -23,12 +22,12 @@ pub async fn listens_first(scope: &Scope<'_>, was_opening: bool) -> bool {
     }
     let is_deaf = scope.held(|held| held.tls.is_none());
     if cluster.spec.paused {
-        // A paused cluster gets no writes, so the certificate for the streams cannot be made. Its status
-        // stays as it is.
+        // A paused cluster gets no writes, so the certificate for the streams cannot be issued. Leave its status
+        // unchanged.
         return is_deaf && is_true(&status.conditions, ConditionType::Paused);
     }
     if is_deaf {
-        // A failure can be ignored: the plan repeats this action, and the pass reports its error.
+        // The plan repeats this action and reports any error.
         let _ = apply(scope, &[CertificateAction::EnsureAuthority.into()]).await;
     }
     listen(scope);

@@ -1,4 +1,4 @@
-//! `taskstore-operator`: flags, signals, and the order of start and stop.
+//! The `taskstore-operator` binary: flags, signals, startup and shutdown.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -18,11 +18,10 @@ use tokio_util::sync::CancellationToken;
 use tracing::info;
 use tracing_subscriber::EnvFilter;
 
-/// Capacity of the queue of member wake-ups. A full queue makes the status streams wait; no wake-up is
-/// dropped.
+/// A full queue applies backpressure to the status streams; nothing is dropped.
 const NEWS: usize = 1_024;
 
-/// The operator allocates many small, short-lived objects, like the members, which use the same allocator.
+/// The operator allocates many small, short-lived objects.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -112,7 +111,7 @@ async fn start(run: Run) -> anyhow::Result<()> {
         .await
         .context("no kubeconfig or in-cluster configuration found")?;
     let mut config = api_server::bounded(config);
-    // The client must not retry by itself: hidden retries would delay lease renewals and passes unnoticed.
+    // Hidden retries would delay lease renewals and reconciles.
     config.default_retry = false;
     let client = Client::try_from(config)?;
     let listener = server::bind(run.metrics_address)
@@ -145,7 +144,7 @@ async fn start(run: Run) -> anyhow::Result<()> {
     );
     controller::run(ctx, namespaces, news, stop).await;
 
-    // The Lease is released only now, so that no other operator acts while our last passes run.
+    // Release the Lease only now, so that no other operator acts during our last reconciles.
     leader_stop.cancel();
     election.await.context("leader election task failed")?;
     http.await

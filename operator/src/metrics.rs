@@ -1,4 +1,4 @@
-//! The operator's metrics. No label holds the name of a member.
+//! The operator's Prometheus metrics. No label contains a member name.
 
 mod clusters;
 
@@ -32,7 +32,7 @@ pub struct Metrics {
 impl Default for Metrics {
     fn default() -> Self {
         let mut all = Registry::with_prefix("taskstore_operator");
-        // The buckets reach from 0.5 ms to 16 s.
+        // Buckets range from 0.5 ms to 16 s.
         let seconds = Histogram::new(exponential_buckets(0.0005, 2.0, 16));
         let (name, help) = ("reconcile_duration", "Duration of a reconcile");
         all.register_with_unit(name, help, Unit::Seconds, seconds.clone());
@@ -56,7 +56,7 @@ fn added<M: Metric + Default + Clone>(registry: &mut Registry, name: &str, help:
 }
 
 impl Metrics {
-    /// Measures the clusters in these caches at each scrape.
+    /// Registers a collector that reads these caches at each scrape.
     pub fn count(&self, caches: Vec<Store<TaskStoreCluster>>, orders: Arc<Orders>) {
         let registry = self.registry.write();
         let mut registry = registry.unwrap_or_else(PoisonError::into_inner);
@@ -115,7 +115,7 @@ mod tests {
 
     /// An alert on a metric, a condition or a reason that the operator never reports would never fire.
     #[test]
-    fn the_charts_alerts_ask_for_what_is_told() {
+    fn chart_alerts_and_dashboard_use_existing_metrics() {
         let told = text_of(&[["a", "Quorate", "True", "QuorumAlive"]]);
         let chart = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/taskstore");
         let alerts = std::fs::read_to_string(format!("{chart}/templates/alerts.yaml"));

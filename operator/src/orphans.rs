@@ -1,4 +1,4 @@
-//! Clears up what is left of a cluster that does not exist: its published CA, and backups that wait for it.
+//! Cleans up after a cluster that does not exist: its CA ConfigMap and its pending backups.
 
 use std::time::Duration;
 
@@ -15,8 +15,7 @@ use crate::observe::backups::backup;
 use crate::resources::secret::is_published_for;
 use crate::world::Key;
 
-/// Deletes the ConfigMap with the CA of a missing cluster. It has no owner, so garbage collection does not. Copies
-/// that users have made in other namespaces stay.
+/// The ConfigMap has no owner, so garbage collection does not delete it. Copies in other namespaces are kept.
 pub async fn delete_ca(client: &Client, caches: &Caches, key: &Key) -> Result {
     let name = ca_config_map(&key.1);
     let found = caches.config_maps.read(key, &name);
@@ -30,8 +29,7 @@ pub async fn delete_ca(client: &Client, caches: &Caches, key: &Key) -> Result {
     deleted.await
 }
 
-/// Fails the open backups of a missing cluster whose grace period is over. Returns how long to wait for the
-/// next one, if any is left.
+/// Fails the pending backups whose grace period is over. Returns the time until the next one's ends.
 pub async fn give_up(
     client: &Client,
     caches: &Caches,
@@ -53,7 +51,7 @@ pub async fn give_up(
         wanted.status = Some(failed(&seen, words).told(seen.generation, now));
         let (namespace, doing) = (Namespace::of(client, &wanted), "update backup status");
         match namespace.replace_status(doing, &wanted).await {
-            // A stale write needs no retry here, because the event of the newer version starts another try.
+            // The watch event for the newer version triggers a retry.
             Ok(_) | Err(Error::Stale { .. }) => {}
             Err(error) => return Err(error),
         }

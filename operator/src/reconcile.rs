@@ -1,7 +1,6 @@
-//! Runs one pass over one cluster: validate → dry-run a changed pod → observe → wait for first reports →
-//! plan → apply → write status. While a spec is refused, the pass follows the last one that was accepted.
+//! Reconciles one cluster: admission → observe → wait for first reports → plan → apply → write status.
 //!
-//! Between passes the operator remembers only what it can read again. Whatever the next operator must know is
+//! Between reconciles the operator keeps only what it can read again. Anything that the next operator must know is
 //! written to status before any action is taken (`Plan::must_record`).
 
 use std::sync::Arc;
@@ -22,12 +21,10 @@ use crate::observe::{Caches, observe};
 use crate::status;
 use crate::world::{Observed, Reading, is_looked_after, key};
 
-/// Time limit of a pass. The next pass starts again from the current state.
 const PASS_TIMEOUT: Duration = Duration::from_secs(30);
-/// Wait after a write was refused as outdated. The event of the newer version usually arrives earlier.
+/// Requeue delay after a conflict. The watch event for the newer version usually arrives first.
 const STALE_RETRY: Duration = Duration::from_millis(300);
-/// Wait before a refused template is tried again. No watch reports that the cause, such as a missing service
-/// account, is gone.
+/// Retry interval for a rejected spec. No watch reports that the cause, such as a missing ServiceAccount, is fixed.
 const PROOF_RETRY: Duration = Duration::from_secs(10);
 
 pub async fn reconcile(
@@ -92,7 +89,7 @@ async fn pass(stored: &TaskStoreCluster, ctx: &Context, caches: &Caches) -> Resu
     done.map(|()| wake(scope, plan.wake_at, now))
 }
 
-/// Observes a cluster, with what only this process knows of it.
+/// Combines the caches with this process's in-memory state.
 async fn look(ctx: &Context, caches: &Caches, cluster: &TaskStoreCluster) -> Result<Observed> {
     let key = &key(cluster);
     let known = Observed {
@@ -107,7 +104,7 @@ async fn look(ctx: &Context, caches: &Caches, cluster: &TaskStoreCluster) -> Res
     let mut observed = observed.map_err(kubernetes("observe"))?;
     observed.backups.orders = ctx.orders.known(key);
     if let Some(access) = &cluster.spec.access {
-        // The user has a key replaced that has leaked, so the earlier answer still has that key.
+        // A leaked key was rotated, so the cached keys must be refreshed.
         let is_revoked = ctx.held(key, |held| held.revoked != access.revoked);
         let (client, members) = (&ctx.client, &observed.members);
         observed.signer = ctx.signer.known(client, members, is_revoked).await;
@@ -122,13 +119,13 @@ async fn look(ctx: &Context, caches: &Caches, cluster: &TaskStoreCluster) -> Res
     Ok(observed)
 }
 
-/// Remembers that all Secrets were read, if they were. Then the spec is kept, too.
+/// Records a complete read of the Secrets, and saves the spec as accepted.
 async fn note_reading(scope: &Scope<'_>, failure: Option<&Error>, now: Timestamp) -> Result {
     let (cluster, observed) = (scope.cluster, scope.observed);
     if !observed.credentials.is_stale {
         return Ok(());
     }
-    // The API server may refuse an action for long. The pass has done all others, so it counts as done.
+    // A rejection can persist, but all other actions have run, so the read was still complete.
     if !failure.is_none_or(Error::is_refusal) {
         scope.held(|held| held.facts.read.iter_mut().for_each(Reading::void));
         return Ok(());
@@ -170,7 +167,7 @@ async fn followed(
     Ok((Some(cluster.spec.clone()), refused))
 }
 
-/// Requeues the cluster for the next moment at which there is something to do without news.
+/// Requeues the cluster for the next time-based action.
 fn wake(scope: &Scope<'_>, planned: Option<Timestamp>, now: Timestamp) -> Requeue {
     let read = scope.held(|held| held.facts.read.as_ref().map(Reading::next));
     let retry = now.checked_add(PROOF_RETRY).ok();
@@ -178,7 +175,7 @@ fn wake(scope: &Scope<'_>, planned: Option<Timestamp>, now: Timestamp) -> Requeu
     match [planned, read, retry].into_iter().flatten().min() {
         Some(at) => {
             let wait = Duration::try_from(at.duration_since(now)).unwrap_or(Duration::ZERO);
-            // A timer that fires slightly early would start a pass that has nothing to do yet.
+            // A timer that fires slightly early would start a reconcile with nothing to do.
             Requeue::requeue(wait.max(Duration::from_millis(50)))
         }
         None => Requeue::await_change(),

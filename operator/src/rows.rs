@@ -1,4 +1,4 @@
-//! Defines enums that say something of each variant: its row stands right behind it, and in no list of its own.
+//! Defines an enum together with a method that describes each variant, written right next to the variant.
 
 macro_rules! rows {
     (
@@ -19,7 +19,7 @@ macro_rules! rows {
         }
 
         impl $name {
-            // A row need not use all data of its variant.
+            // A description need not use all fields of its variant.
             #[allow(unused_variables)]
             pub fn $tell(&self) -> $row {
                 match self {

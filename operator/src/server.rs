@@ -1,5 +1,4 @@
-//! Serves health and metrics over HTTP. `/live` answers while the runtime works. `/ready` succeeds once the
-//! watch caches have been filled.
+//! Serves `/metrics` and the probes: `/live` while the runtime responds, and `/ready` once the caches have synced.
 
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};

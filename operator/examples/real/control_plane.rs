@@ -1,5 +1,5 @@
-//! Runs upstream's etcd, API server and the controllers that plans rely on, on loopback and in a temporary
-//! folder. There is no scheduler and no kubelet.
+//! Runs upstream etcd, the API server and the controllers that plans rely on, on loopback and in a temporary directory.
+//! There is no scheduler and no kubelet.
 
 use std::fs::File;
 use std::net::TcpListener;
@@ -20,20 +20,19 @@ use tokio::process::{Child, Command};
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 const TOKEN: &str = "everything";
-/// These controllers delete owned objects with their owner, compute disruption budgets, and keep a claim
-/// while a pod uses it.
+/// For garbage collection, PDB status and PVC protection.
 const CONTROLLERS: &str = "garbage-collector-controller,disruption-controller,persistentvolumeclaim-protection-controller";
 
 pub struct ControlPlane {
     pub client: Client,
-    /// A kubeconfig with all rights on the API server.
+    /// A cluster-admin kubeconfig.
     pub kubeconfig: PathBuf,
     folder: TempDir,
     processes: Vec<Child>,
 }
 
 impl ControlPlane {
-    /// Starts all components. `kubernetes` is the folder that holds their programs.
+    /// Starts all components from the binaries in `kubernetes`.
     pub async fn start(kubernetes: &Path) -> Result<Self> {
         let folder = tempfile::tempdir()?;
         let file = |name: &str| folder.path().join(name).display().to_string();

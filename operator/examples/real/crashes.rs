@@ -1,6 +1,5 @@
-//! Runs every story once without a crash, and compares it with the model world. Then runs it again for each
-//! of its effects, with an operator that is killed right after that effect. Each run has its own namespace
-//! and process.
+//! Runs every scenario once without a crash and compares it with the model. Then repeats it once per effect, killing
+//! the operator right after that effect. Each run has its own namespace and process.
 
 use operator::actions::{
     Action, CertificateAction, Fixture, ObjectAction, PodAction, VolumeAction,

@@ -1,5 +1,5 @@
-//! Records the effects of one operator, and kills it right after a given one. That effect is done, but the
-//! operator never gets the answer.
+//! Records the effects of one operator, and kills it right after a given one: the effect happens, but the operator
+//! never sees the response.
 
 use std::process::ExitStatus;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -1,4 +1,4 @@
-//! Measures what many clusters cost one operator, and prints that beside our aims. A slow result is not a
+//! Measures the operator's resource usage with many clusters, and prints it next to the targets. A slow result is not a
 //! failure.
 
 use std::time::{Duration, Instant};

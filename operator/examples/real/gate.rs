@@ -1,4 +1,4 @@
-//! Forwards the requests of one operator to the API server, and counts its writes.
+//! A proxy between one operator and the API server that counts writes.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! Serves the admin port of every simulated member, as `node/api` defines it: with mutual TLS, and with the
-//! certificate from the Secret of the member whose server name is asked for.
+//! Serves the admin port of every simulated member over mutual TLS, with the certificate from the Secret of the member
+//! named by SNI.
 
 use operator::actions::{Action, MemberAction};
 use operator::world::{Guard, Phase, Raft, Report};

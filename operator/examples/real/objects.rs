@@ -1,4 +1,4 @@
-//! Lists what a namespace holds, field by field, without ids and times.
+//! Dumps the objects of a namespace field by field, without IDs and times.
 
 use std::fmt::Debug;
 

@@ -1,4 +1,4 @@
-//! Runs the operator's program as a process.
+//! Runs the operator binary as a process.
 
 use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Bucket orders to members, and the objects that show their outcome.
+//! Backup requests to members, and updates of the objects that report on them.
 
 use std::collections::BTreeSet;
 
@@ -16,16 +16,16 @@ use crate::world::short;
 rows! {
     #[derive(Clone, Debug, PartialEq)]
     BackupAction, row -> Row {
-        /// Orders a member to check whether it can write backups where the spec says.
+        /// Checks that a member can write to the destination.
         CheckDestination(ask: Ask) => Row::new("CheckDestination",
             format!("check backup destination from {}", short(ask.member)), "the check leaves no objects behind")
             .no_news().order();
 
-        /// Creates the object for a run of the schedule.
+        /// Creates a TaskStoreBackup for a scheduled or safety backup.
         Create { name: String } => Row::new("CreateBackup", format!("create backup {name}"),
             "backup names are deterministic, and an extra backup is harmless");
 
-        /// Orders a member to write a backup, or to find it.
+        /// Has a member write the backup, unless the bucket already contains it.
         Order {
             ask: Ask,
             name: String,
@@ -36,7 +36,7 @@ rows! {
 
         Note { name: String, version: String, status: Box<TaskStoreBackupStatus> } => noted_backup(name, status);
 
-        /// Orders a member to delete backups that need not be kept, but none of these.
+        /// Applies the retention policy, sparing `in_use`.
         Prune(ask: Ask, in_use: BTreeSet<String>) => {
             let but = if in_use.is_empty() { String::new() } else { format!(" except {in_use:?}") };
             Row::new("PruneBackups", format!("prune backups from {}{but}", short(ask.member)),
@@ -57,21 +57,20 @@ rows! {
         Delete { name: String, uid: String } => Row::new("DeleteBackup", format!("delete backup {name}"),
             "it has no data in the bucket; deleted by UID");
 
-        /// Restores the contents of this folder in a pod of its own.
         CreateDrill {
             about: String,
             lineage: Lineage,
-            /// The time up to which the log is known to be in the bucket.
+            /// How far the log is known to have been shipped.
             shipped_to: Option<Timestamp>
         } => Row::new("CreateDrill", "start restore test", "it only reads the bucket and contacts no member");
 
         DeleteDrill { uid: String } =>
             Row::new("DeleteDrill", "delete restore test pod", "it keeps no data; deleted by UID");
 
-        /// Orders a member to ship the log, and all others to stop.
+        /// Starts log shipping on one member and stops it on all others.
         Ship {
             ask: Ask,
-            /// The member that shipped it before, as far as this operator knows.
+            /// The previous shipper, if this operator knows it.
             instead_of: Option<MemberId>
         } => {
             let before = instead_of.map_or(String::new(), |before| format!(" instead of {}", short(before)));
@@ -102,7 +101,7 @@ fn noted_backup(name: &str, status: &TaskStoreBackupStatus) -> Row {
     noted(kind, words, &status.message, status.phase.is_final(), warns)
 }
 
-/// Returns the row of a written status. Only the end is news.
+/// Describes a status update. Only a final phase produces an Event.
 fn noted(
     kind: &'static str,
     words: String,

@@ -15,11 +15,11 @@ rows! {
     CertificateAction, row -> Row {
         EnsureAuthority => Row::new("EnsureAuthority", "ensure certificate authority", ENSURED).no_news();
 
-        /// Takes the next step in the replacement of the authority.
+        /// Advances the CA rotation by one step.
         RotateAuthority {
             /// SHA-256 of each CA that is trusted before this step. The first one signs.
             bundle: Vec<String>,
-            /// The step that this leads to. None if the old CA is no longer trusted after it.
+            /// `None` for the last step, which removes the old CA.
             to: Option<RotationStep>
         } => {
             let words = match to {

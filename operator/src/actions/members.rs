@@ -1,4 +1,4 @@
-//! Calls to members. The member checks the guard of each.
+//! Admin calls to members. The member checks the preconditions of each.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ const OF_LEARNERS: &str =
 rows! {
     #[derive(Clone, Debug, PartialEq)]
     MemberAction, row -> Row {
-        /// Asks the survivors of a lost majority again, and changes nothing.
+        /// Rechecks the survivors of a quorum loss.
         ConfirmLoss(survivors: Vec<Survivor>) => {
             let ids = survivors.iter().map(|survivor| &survivor.id);
             Row::new("ConfirmLoss", format!("confirm that the only survivors are {}", list(ids)), "the check is read-only")
@@ -57,10 +57,10 @@ rows! {
             format!("raise feature level to {level} at {}", short(*leader)),
             "the leader rejects it unless every member supports the level, and the spec was rechecked");
 
-        /// Says who may do what: to a founder before its store begins, and later to the leader.
+        /// Sends the access rules: to each founder before initialization, and to the leader afterwards.
         SetAccess {
             member: MemberId,
-            /// Hash of the rules. None: the store is open.
+            /// Hash of the rules. `None` disables authorization.
             rules: Option<String>
         } => {
             let words = match rules {

@@ -1,4 +1,5 @@
-//! Everything the operator can do. Each kind of action has a file with its data, its words and why it is safe.
+//! Everything the operator can do, in one file per kind of object. Each action comes with its description and the
+//! reason it is safe.
 
 mod backups;
 mod certificates;

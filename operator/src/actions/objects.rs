@@ -1,4 +1,4 @@
-//! Actions on objects without a state of their own: Services, the account, owners and the disruption budget.
+//! Actions on stateless objects: Services, the ServiceAccount, owner references and the PDB.
 
 use crds::names;
 
@@ -6,7 +6,7 @@ use super::row::Row;
 use crate::rows::rows;
 use crate::world::Owner;
 
-/// An object that is created once.
+/// A stateless object that every cluster has exactly one of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fixture {
     ServiceAccount,
@@ -52,7 +52,7 @@ rows! {
         CreateBudget { min_available: u32 } =>
             Row::new("CreateBudget", format!("create PDB minAvailable={min_available}"), CREATED);
 
-        /// The budget changes with every pod, which is no news.
+        /// Happens with every pod change, so it produces no Event.
         SetBudget { min_available: u32, version: String } =>
             Row::new("SetBudget", format!("set PDB minAvailable={min_available}"),
                 "the update is conditional on the resourceVersion, and no operation has started since it was planned").no_news();

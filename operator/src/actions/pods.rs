@@ -14,32 +14,29 @@ rows! {
     /// Why a pod is deleted.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     PodEnd, is_safe_because -> &'static str {
-        /// The pod has ended and only holds its name.
         Ended => "the pod has already terminated; deleted by UID";
-        /// The whole cluster is put to sleep.
         Hibernated => "spec.hibernated was rechecked and the PVC is kept; deleted by UID";
-        /// The pod was started to inspect its volume, and has answered.
+        /// The pod was started to inspect its volume and has reported.
         Inspected => UNHARMED;
         /// The volume of the member is retired as well.
         Retired => "its member was removed from the committed membership; deleted by UID";
         QuorumLost => "the recovery was acknowledged and the survivors were rechecked; deleted by UID";
-        /// The pod was started to rewrite its volume, or to fill it, and has done so.
+        /// The pod was started to rewrite or restore its volume and has finished.
         Rewritten => UNHARMED;
-        /// The volume is given up before the store begins, or no restore needs the pod to fill it any more.
+        /// Its volume was dropped during bootstrap, or its restore was cancelled.
         Cancelled => UNHARMED;
-        /// The store goes back to what a bucket holds.
         InPlaceRestore =>
             "an in-place restore was requested, the restored data is ready, and the PVC is kept; deleted by UID";
     }
 }
 
 rows! {
-    /// The cost to the store while a member's pod changes.
+    /// The effect of a pod change on the quorum.
     #[derive(Clone, Debug, PartialEq, Eq)]
     Cost, is_safe_because -> &'static str {
         /// The member does not run, or it does not vote.
         Nothing => "no voter goes down, and the change is rejected if the pod has changed";
-        /// The store lacks one vote of these members.
+        /// One of these voters goes down.
         Vote { of: BTreeSet<MemberId> } =>
             "all other voters are running, the PDB blocks evictions, and the change is rejected if the pod has \
              changed";
@@ -47,7 +44,7 @@ rows! {
 }
 
 impl Cost {
-    /// A single voter has no budget, and no other voter could stand in for it.
+    /// A single voter has no PDB and no peers to check.
     fn recheck(&self, pod: &Seen) -> Option<Recheck> {
         match self {
             Self::Vote { of } if of.len() > 1 => Some(Recheck::Spared(pod.member, of.clone())),
@@ -78,22 +75,22 @@ rows! {
         Delete(pod: Seen, why: PodEnd) => Row::new("DeletePod",
             format!("delete pod of {} ({why:?})", short(pod.member)), why.is_safe_because()).heals();
 
-        /// Sets another image in the pod. Only the member's container restarts.
+        /// Changes the image in place. Only the member's container restarts.
         SetImage {
             pod: Seen,
             image: String,
-            /// Id of the container that has to end.
+            /// ID of the container that will be replaced.
             replaces: Option<String>,
             cost: Cost
         } => Row::new("SetImage", format!("set image of {} to {image}", short(pod.member)), cost.is_safe_because())
             .heals().may_wait().after(cost.recheck(pod));
 
-        /// Sets other images of the containers around a member, which runs on.
+        /// Changes the images of app containers in place. The member keeps running.
         SetAppImages {
             pod: Seen,
             /// Images by container.
             images: BTreeMap<String, String>,
-            /// Ids of the containers that have to end.
+            /// IDs of the containers that will be replaced.
             replaces: Vec<String>
         } => {
             let images = images.iter().map(|(container, image)| format!("{container} to {image}"));
@@ -102,7 +99,7 @@ rows! {
                 "the member keeps running, and the change is rejected if the pod has changed").heals().may_wait()
         };
 
-        /// Deletes an outdated pod. Another one is created for the same member and volume.
+        /// Deletes an outdated pod, which is then recreated for the same member and volume.
         Renew(pod: Seen, cost: Cost) => Row::new("RenewPod",
             format!("delete pod of {} (Outdated)", short(pod.member)), cost.is_safe_because())
             .heals().may_wait().after(cost.recheck(pod));

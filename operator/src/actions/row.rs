@@ -1,40 +1,37 @@
-//! The description of an action, for people, metrics and the rest of the operator.
+//! Metadata of an action, for Events, metrics and `apply`.
 
 use std::collections::BTreeSet;
 
 use crds::MemberId;
 
-/// A fact that the safety of an action depends on. `apply` reads it again, uncached, right before the action.
+/// A safety precondition that `apply` verifies against the API server right before the action.
 pub enum Recheck {
     /// The member's volume has this UID, and is in use.
     Volume(MemberId, String),
-    /// The disruption budget allows a change to these voters.
+    /// The PDB allows a change to these voters.
     Voters(BTreeSet<MemberId>),
-    /// The disruption budget and the other voters can spare this one.
+    /// The quorum tolerates this voter going down.
     Spared(MemberId, BTreeSet<MemberId>),
-    /// No pod of an incarnation before that of `new` is left. The user may accept any but that of `source`.
+    /// No pod of an incarnation older than `new` is left. The user may waive this for any member but `source`.
     EarlierPodsGone { source: MemberId, new: MemberId },
 }
 
 #[derive(Default)]
 pub struct Row {
-    /// A word for events and metrics.
+    /// The Event reason and metric label. Users match on it, so it must not change.
     pub kind: &'static str,
-    /// A line for people.
     pub words: String,
     /// Why the action can do no harm, even when planned twice, late, or by a second operator.
     pub is_safe_because: &'static str,
     pub rechecks: Vec<Recheck>,
-    /// Whether an Event tells of the action.
     pub is_news: bool,
-    /// Whether the Event of the action is a warning.
     pub warns: bool,
-    /// Whether the action repairs members or their objects. The cluster is not settled while such an action is planned.
+    /// The action repairs a member or its objects, so the cluster is not settled while it is planned.
     pub heals: bool,
-    /// Whether the pass goes on if the API server refuses the action. A quota, a policy or a field of the spec may
-    /// be a lasting cause, which must not keep the operator from healing other members or from removing some.
+    /// The reconcile continues if the API server rejects the action. A quota or policy may keep rejecting it, and that
+    /// must not block healing or scaling in.
     pub may_wait: bool,
-    /// Whether only the operator's memory tells if the action was ordered before.
+    /// Only the operator's memory knows whether this was already sent.
     pub is_order: bool,
 }
 
@@ -54,7 +51,7 @@ impl Row {
         self
     }
 
-    /// Marks a check that mostly changes nothing, or an order whose result a later action reports.
+    /// For checks that rarely change anything, and requests whose result a later action reports.
     pub fn no_news(mut self) -> Self {
         self.is_news = false;
         self

@@ -1,4 +1,4 @@
-//! Actions on the members' volumes.
+//! Actions on the members' PVCs.
 
 use crds::MemberId;
 
@@ -16,8 +16,7 @@ rows! {
             format!("mark PVC of {} formatted", short(volume.member)),
             "the member reported that it formatted this volume");
 
-        /// Sets a volume aside for good. If `kept_for` names the first member of a new store, the volume is kept
-        /// whatever the spec says.
+        /// With `kept_for`, the first member of a new store, the PVC is retained whatever the spec says.
         Retire(volume: Seen, kept_for: Option<MemberId>) => Row::new("RetireVolume",
             format!("retire PVC of {}", short(volume.member)),
             "its member is not part of the committed membership or of an operation")
@@ -26,22 +25,22 @@ rows! {
         Delete(volume: Seen) => Row::new("DeleteVolume", format!("delete PVC of {}", short(volume.member)),
             "it was never used, or it is retired, its pod is gone and spec.storage.whenScaled is Delete");
 
-        /// Deletes the claim of a founder before the store begins. No volume is bound to it, or an empty one.
+        /// Deletes a founder's unbound or empty PVC before initialization.
         GiveUp(volume: Seen) => Row::new("GiveUpVolume", format!("delete unused PVC of {}", short(volume.member)),
             "the store is not initialized yet, and the delete is rejected if the PVC has changed");
 
-        /// Asks for a larger volume, given as a quantity. A refusal is remembered.
+        /// `size` is a Kubernetes quantity. A rejection is remembered.
         Grow(volume: Seen, size: String) => Row::new("GrowVolume",
             format!("expand PVC of {} to {size}", short(volume.member)),
             "volumes expand online, and the patch is conditional on the resourceVersion").heals();
 
-        /// Labels a claim that the user has named as the volume of this member. The member only inspects it.
+        /// Labels a PVC from `spec.recovery.fromClaims` as this member's, so that the member can inspect it.
         Take { claim: String, member: MemberId } => Row::new("TakeVolume",
             format!("adopt PVC {claim} for {}", short(*member)),
             "spec.recovery.fromClaims lists it and no other cluster uses it; the patch is conditional on the \
              resourceVersion").heals();
 
-        /// Gives the volume of a member that is no more to a member of a new incarnation.
+        /// Relabels the PVC of a former member for a member of a new incarnation.
         Hand(volume: Seen, to: MemberId) => Row::new("HandVolume",
             format!("reassign PVC of {} to {}", short(volume.member), short(*to)),
             "no pod of the previous incarnation uses it, and the patch is conditional on the resourceVersion")

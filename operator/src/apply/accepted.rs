@@ -1,5 +1,5 @@
-//! Keeps the last spec that the API server has accepted, so that members are looked after while it refuses a later
-//! one. The spec lies in a Secret, because a pod template may hold passwords.
+//! Stores the last accepted spec, so that reconciliation can continue while a newer one is rejected. It is kept in a
+//! Secret, because a pod template may contain passwords.
 
 use crds::{TaskStoreCluster, TaskStoreClusterSpec, names};
 use k8s_openapi::api::core::v1::Secret;
@@ -13,7 +13,7 @@ use crate::observe::objects::owner;
 use crate::resources::secret::{SPEC, accepted_spec, entry};
 use crate::world::{Owner, cluster_name, uid};
 
-/// Stores the spec of this cluster, unless it is there already.
+/// Does nothing if the stored spec is current.
 pub async fn keep(scope: &Scope<'_>) -> Result {
     let (doing, wanted) = ("save accepted spec", accepted_spec(scope.cluster));
     match read(&scope.ctx.client, scope.cluster).await? {
@@ -23,7 +23,7 @@ pub async fn keep(scope: &Scope<'_>) -> Result {
     }
 }
 
-/// Returns the last spec that was kept for this very cluster.
+/// Ignores the spec of a previous cluster with this name.
 pub async fn find(
     client: &Client,
     cluster: &TaskStoreCluster,

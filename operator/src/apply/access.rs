@@ -1,4 +1,4 @@
-//! Writes the rules of `spec.access` as members read them.
+//! Converts `spec.access` to its protobuf form.
 
 use crds::TaskStoreCluster;
 use crds::access::{AccessCaller, AccessRule};
@@ -6,7 +6,7 @@ use taskstore_api::v1;
 
 use crate::world::{Issuer, audiences, namespace};
 
-/// Returns what the store is told. None: whoever reaches it may do everything.
+/// `None` disables authorization.
 pub fn message(cluster: &TaskStoreCluster, issuer: Option<&Issuer>) -> Option<v1::Access> {
     let access = cluster.spec.access.as_ref()?;
     let rules = access.rules.iter();
@@ -50,7 +50,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn an_account_is_of_the_stores_own_namespace_unless_it_names_another() {
+    fn a_service_account_defaults_to_the_clusters_namespace() {
         let spec = json!({"access": {"rules": [{
             "to": [
                 {"serviceAccount": "web"},

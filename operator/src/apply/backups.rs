@@ -1,5 +1,5 @@
-//! Gives members their orders about backups, and writes the objects that show the outcome. `clients::orders`
-//! follows the orders while passes go on.
+//! Sends backup requests to members, and updates the objects that report on them. `clients::backups` tracks the
+//! requests in the background.
 
 use crds::backup::{TaskStoreBackupSpec, TaskStoreBackupStatus};
 use crds::destination::Lineage;
@@ -116,7 +116,7 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
     Ok(())
 }
 
-/// Returns an order to a member, with the address and the certificate to reach it.
+/// Resolves the member's address and the certificate to connect with.
 fn asked(scope: &Scope<'_>, ask: &Ask) -> Result<Asked> {
     let (member, doing) = (ask.member, "send backup request");
     let address = scope.observed.pod_of(member).and_then(target);
@@ -138,15 +138,14 @@ fn policy<'a>(scope: &Scope<'a>) -> Result<&'a BackupPolicy> {
     })
 }
 
-/// Returns all other running members. Any of them may still ship the log, if an earlier operator ended before
-/// it told them to stop or could not reach them.
+/// Returns all other running members. Any of them may still be shipping, if an earlier operator failed to stop it.
 fn others(scope: &Scope<'_>, ask: &Ask) -> Vec<Target> {
     let pods = scope.observed.pods.values();
     let others = pods.filter(|pod| pod.runs() && pod.member != ask.member);
     others.filter_map(target).collect()
 }
 
-/// Creates the pod of a drill. A drill that another operator has created counts as well.
+/// Succeeds if another operator has already created the pod.
 async fn drill(
     scope: &Scope<'_>,
     about: &str,
@@ -161,7 +160,7 @@ async fn drill(
         annotations.insert(annotation::SHIPPED_TO.to_owned(), to.to_string());
     }
     match create(scope, "create restore test pod", &pod).await {
-        // The refusal mostly comes from a quota. It must not stop the other actions of the cluster.
+        // Usually a quota. It must not block the cluster's other actions.
         Err(error) if error.is_refusal() && !error.says_namespace_ends() => {
             warn!(%error, "failed to create the restore test pod");
             let (about, words) = (about.to_owned(), error.to_string());

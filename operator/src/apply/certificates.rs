@@ -1,5 +1,4 @@
-//! Reads, creates and renews the Secrets with certificates. Good ones are remembered, so that a cluster at
-//! rest reads none of them.
+//! Reads, creates and renews certificate Secrets. Valid ones are remembered, so that most reconciles read none.
 
 use crds::names::{self, annotation, label};
 use jiff::Timestamp;
@@ -48,15 +47,15 @@ pub async fn act(scope: &Scope<'_>, action: &CertificateAction) -> Result {
     }
 }
 
-/// Ensures that the cluster's CA exists. If its Secret is gone, the CA is written again from memory. If its key
-/// is lost, a new one takes its place: at once, or by a rotation where members still use certificates of it.
+/// Ensures that the cluster's CA exists. A deleted Secret is rewritten from memory. If the key is lost, a new CA
+/// replaces it: immediately, or through a rotation if members still use the old one.
 async fn ensure_authority(scope: &Scope<'_>) -> Result {
     let name = names::ca_secret(scope.name());
     let found = read(scope, &name).await?;
     if let Some((stored, held)) = found.clone().and_then(|found| ours(scope, found)) {
         return take_up(scope, &stored, held).await;
     }
-    // The CA in memory may be that of a store that this cluster has inspected before it began another one.
+    // The CA in memory may belong to a store that this cluster inspected before it started another one.
     let known = |known: &mut Held| {
         let facts = known.facts.authority.as_ref();
         let is_ours = facts.is_none_or(|facts| facts.cluster_id == scope.cluster_id);
@@ -92,7 +91,7 @@ async fn rotate_authority(scope: &Scope<'_>, bundle: &[String]) -> Result {
     write_authority(scope, Some(&stored), &next).await
 }
 
-/// Makes a CA, and returns it with the value of `spec.tls.rotate` that it is made for.
+/// Generates a CA, and returns it with the current `spec.tls.rotate`.
 fn mint(scope: &Scope<'_>) -> Result<(Pair, Option<String>)> {
     let minted = certificates::authority(&scope.cluster_id, Timestamp::now())?;
     Ok((minted, scope.cluster.spec.tls.rotate.clone()))
@@ -110,7 +109,7 @@ fn ours(scope: &Scope<'_>, found: Secret) -> Option<(Secret, Authorities)> {
     Some((found, held))
 }
 
-/// Writes the CA, and takes up the one that is stored then: another operator may have written it first.
+/// Writes the CA, then loads whichever is stored: another operator may have won the race.
 async fn write_authority(scope: &Scope<'_>, found: Option<&Secret>, held: &Authorities) -> Result {
     let wanted = secret::authority(scope.cluster, &scope.cluster_id, held);
     write(scope, found, wanted).await?;
@@ -129,7 +128,7 @@ async fn take_up(scope: &Scope<'_>, stored: &Secret, held: Authorities) -> Resul
         write(scope, Some(stored), wanted).await?;
     }
     publish(scope, &held).await?;
-    // The certificate that the operator shows to members stays the same as long as it is good.
+    // Reuse the operator's client certificate until it is due for renewal.
     let kept = scope.held(|known| {
         let facts = known.facts.authority.as_ref()?;
         let is_good = known.authorities.as_ref() == Some(&held)
@@ -156,8 +155,8 @@ async fn take_up(scope: &Scope<'_>, stored: &Secret, held: Authorities) -> Resul
     Ok(())
 }
 
-/// Returns the CAs that certificates in use depend on, if there are any. None while the store was never
-/// initialized: then its members can get new certificates at once.
+/// Returns the CAs that existing certificates depend on. `None` before initialization, when members can simply get new
+/// ones.
 async fn in_use(scope: &Scope<'_>) -> Result<Option<String>> {
     if identity(scope.cluster).is_some_and(|identity| !identity.initialized) {
         return Ok(None);
@@ -168,13 +167,13 @@ async fn in_use(scope: &Scope<'_>) -> Result<Option<String>> {
     let members = volumes.map(|volume| names::member_secret(scope.name(), volume.member));
     let mut bundles = Vec::new();
     for name in members.chain([names::client_secret(scope.name())]) {
-        // Secrets of an earlier cluster do not count, because garbage collection is about to delete them.
+        // Ignore Secrets of a previous cluster, which garbage collection is about to delete.
         let found = read(scope, &name).await?;
         let found = found.filter(|found| owner(&found.metadata, scope.uid()) != Owner::Other);
         bundles.extend(found.and_then(|found| entry(&found, CA_CERTIFICATE)));
     }
-    // Members that serve still have the certificates of deleted Secrets, and only the ConfigMap tells their CA. Without
-    // such members, it may be that of an earlier cluster of this name.
+    // Running members still use the certificates of deleted Secrets, and only the ConfigMap has their CA. Without such
+    // members, the ConfigMap may be from a previous cluster with this name.
     let mut pods = scope.observed.pods.values();
     let is_served = pods.any(|pod| pod.start == Start::Serve && pod.cluster_id == scope.cluster_id);
     if bundles.is_empty() && is_served {
@@ -216,8 +215,8 @@ async fn publish(scope: &Scope<'_>, held: &Authorities) -> Result {
     Ok(())
 }
 
-/// Ensures that a certificate is valid, has all names that it needs and lies beside the current CA bundle. If the key
-/// of its CA is lost, the same one is written beside the current bundle.
+/// Ensures that a certificate is valid, has all required names and is stored with the current CA bundle. If its CA's
+/// key is lost, the certificate is kept and only the bundle is updated.
 async fn ensure_leaf(scope: &Scope<'_>, leaf: Leaf) -> Result {
     let held = scope.held(|held| held.authorities.clone());
     let held = held.ok_or(Error::Stale { doing: "get CA" })?;
@@ -262,9 +261,8 @@ async fn ensure_leaf(scope: &Scope<'_>, leaf: Leaf) -> Result {
     Ok(())
 }
 
-/// Checks, right before a bundle is written, that the stored CA is still the remembered one. Another operator
-/// may have advanced the rotation to a state whose members do not trust our signature. Then the next pass
-/// reads the stored CA first.
+/// Verifies that the stored CA is still the one in memory, right before a bundle is written. Another operator may have
+/// advanced the rotation so far that members no longer trust it. The next reconcile then reloads it.
 async fn recheck_authority(scope: &Scope<'_>, held: &Authorities) -> Result {
     if stored(scope).await?.is_some_and(|(_, it)| it == *held) {
         return Ok(());

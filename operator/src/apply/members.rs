@@ -1,5 +1,5 @@
-//! Makes admin calls to members. The member checks the guard of every call. If the outcome of a call is
-//! unclear, the next report shows it.
+//! Makes admin calls to members. The member checks each call's preconditions. If the outcome is unknown, the next
+//! status report shows it.
 
 use std::time::Duration;
 
@@ -21,10 +21,9 @@ use crate::clients::calls::within;
 use crate::error::{Error, Result};
 use crate::world::{Guard, Report, Told, identity, short};
 
-/// Time limit of a call, which waits until its change is committed. After a timeout the next report shows the
-/// outcome.
+/// A call returns only once its change is committed.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
-/// Pause after a failed format order, before it is given again.
+/// Delay before retrying a failed format call.
 const FORMAT_RETRY: Duration = Duration::from_secs(1);
 
 pub async fn act(scope: &Scope<'_>, action: &MemberAction) -> Result {
@@ -80,8 +79,7 @@ pub async fn act(scope: &Scope<'_>, action: &MemberAction) -> Result {
     Ok(())
 }
 
-/// Tells a member who may do what. A store that serves keeps its last rules if these have a mistake, which a condition
-/// then reports.
+/// An initialized store that rejects the rules keeps its previous ones, and a condition reports the error.
 async fn set_access(scope: &Scope<'_>, member: MemberId, rules: &Option<String>) -> Result {
     let issuer = scope.observed.signer.issuer();
     let request = v1::SetAccessRequest {
@@ -102,7 +100,7 @@ async fn set_access(scope: &Scope<'_>, member: MemberId, rules: &Option<String>)
         }
         Err(refusal) => return Err(refused(member, doing)(refusal)),
     };
-    // A founder forgets the rules if it restarts before the store begins, so the leader is told again.
+    // A founder loses the rules if it restarts before initialization, so they are sent again to the leader.
     if let Some(identity) = identity {
         let told = Told {
             incarnation: identity.incarnation,
@@ -156,7 +154,7 @@ async fn reserve(scope: &Scope<'_>, leader: MemberId, count: u32) -> Result {
     write_status(scope.ctx, scope.cluster, status).await
 }
 
-/// Asks a survivor again. Returns an error unless its log still ends where it did and it leads no quorum.
+/// Fails unless the survivor's log position is unchanged and it does not lead a quorum.
 async fn confirm(scope: &Scope<'_>, survivor: &Survivor) -> Result {
     let doing = "recheck survivor";
     let first = async |to: &mut Client| {
@@ -200,7 +198,6 @@ fn client(scope: &Scope<'_>, member: MemberId, doing: &'static str) -> Result<Cl
     client.ok_or(Error::NotConnected { member, doing })
 }
 
-/// Calls a member, and waits for its answer up to `CALL_TIMEOUT`.
 async fn ask<T>(
     scope: &Scope<'_>,
     member: MemberId,
@@ -213,8 +210,8 @@ async fn ask<T>(
     Ok(answer.into_inner())
 }
 
-/// Converts a member's refusal. If a guard did not hold, our decision was outdated. All other refusals are
-/// shown in status and retried with a backoff, because a permanent refusal must not cause a busy loop.
+/// A failed precondition means that the plan was stale. Other errors are reported in status and retried with backoff,
+/// so that a permanent one cannot cause a busy loop.
 fn refused(member: MemberId, doing: &'static str) -> impl FnOnce(Status) -> Error {
     move |source| match source.code() {
         Code::Aborted => Error::Stale { doing },
@@ -231,7 +228,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_an_outdated_order_is_stale_and_a_refused_one_has_a_reason() {
+    fn only_a_failed_precondition_is_stale() {
         let outdated = refused(MemberId(1), "set voters")(Status::aborted("term 3, not 2"));
         assert!(matches!(outdated, Error::Stale { .. }), "{outdated}");
         let no = Status::failed_precondition("m4 is no learner");

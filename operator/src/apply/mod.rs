@@ -1,14 +1,12 @@
-//! Carries out the actions of a plan in their order, and stops at the first failure. If the API server
-//! refuses an action that may wait, the others still go on, also those of the same kind.
+//! Executes a plan's actions in order and stops at the first failure, except for rejections of optional actions.
+//! Adjacent actions of one kind run concurrently.
 //!
-//! Every effect is guarded: creates tolerate an existing object, patches carry the resourceVersion that they
-//! were decided on, deletes carry a UID, and membership changes carry the last membership log id and the
-//! term. The cluster object is read again, uncached, before each group of actions. So an operator does
-//! nothing more if another one has overtaken it, if it was suspended meanwhile, or if it has missed a pause.
-//! Actions of one kind run concurrently.
+//! Every write has a precondition: creates tolerate an existing object, patches carry the observed resourceVersion,
+//! deletes carry a UID, and membership changes carry the membership's log ID and the term. The cluster object is also
+//! rechecked before each group of actions, so an operator stops if it was superseded, suspended, or has missed a pause.
 //!
-//! Patches are merge patches with a `resourceVersion`. The API server refuses them with a conflict if the
-//! object has changed, like a JSON patch with a test, but without one more dependency.
+//! Patches are merge patches with a `resourceVersion`. That works like a JSON patch with a test, without another
+//! dependency.
 
 pub mod accepted;
 mod access;
@@ -83,7 +81,7 @@ async fn recheck(scope: &Scope<'_>, fact: &Recheck) -> Result {
         Recheck::Spared(member, of) => {
             check_budget(scope, |budget, pods| budget.spares(*member, of, pods)).await
         }
-        // Two incarnations must not run side by side without the user's consent.
+        // Two incarnations must not run at once without the user's consent.
         Recheck::EarlierPodsGone { source, new } => {
             let doing = "recheck pods";
             let accepted = &scope.cluster.spec.recovery.accept_unconfirmed;
@@ -96,9 +94,8 @@ async fn recheck(scope: &Scope<'_>, fact: &Recheck) -> Result {
     }
 }
 
-/// Checks the disruption budget and its pods. Voters may change or go down only while no eviction can be granted. A
-/// budget that is closed in the cache may be open by now, and a pod may have been created again without its voter
-/// label.
+/// Voters may change or go down only while the PDB is closed. The cache cannot be trusted for this: the PDB may have
+/// reopened, or a pod may have been recreated without its voter label.
 async fn check_budget(
     scope: &Scope<'_>,
     allows: impl FnOnce(&Budget, &[SeenPod]) -> bool,

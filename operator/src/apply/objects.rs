@@ -1,4 +1,4 @@
-//! Writes Services, the account, owner references and the disruption budget.
+//! Writes Services, the ServiceAccount, owner references and the PDB.
 
 use crds::{TaskStoreCluster, names};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim as Claim, Pod, Service, ServiceAccount};
@@ -62,8 +62,7 @@ pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result {
             min_available,
             version,
         } => {
-            // The whole budget is replaced, because a patch would keep a user's `maxUnavailable` or an extra label in
-            // the selector.
+            // Replace the whole PDB, because a patch would keep a user's `maxUnavailable` or extra selector labels.
             let seen = ObjectMeta {
                 resource_version: Some(version.clone()),
                 ..ObjectMeta::default()

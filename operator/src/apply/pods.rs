@@ -98,8 +98,8 @@ async fn delete(scope: &Scope<'_>, pod: &Seen, version: Option<&str>) -> Result 
     deleted.await
 }
 
-/// Sets images, given by list and name of their containers. The patch names only what changes, so that what others added
-/// to the pod stays.
+/// `images` holds (list, container, image). The patch contains only what changes, so that anything injected into the
+/// pod is preserved.
 async fn set_images<'a>(
     scope: &Scope<'_>,
     doing: &'static str,

@@ -1,6 +1,5 @@
-//! Checks the pod of a new spec with a server-side dry run, before anything is changed. So a pod that the API
-//! server, an admission policy or the namespace's security standard refuses never replaces a running one. Nor does a pod
-//! for which a quota leaves no room.
+//! Validates the pod of a new spec with a server-side dry run. A pod that the API server, an admission policy, Pod
+//! Security or a quota would reject then never replaces a running one.
 
 use crds::conditions::message;
 use crds::names;
@@ -18,8 +17,8 @@ use crate::world::{
     Life, Pod as SeenPod, PodPhase, Start, cluster_name, identity, is_looked_after, recorded, uid,
 };
 
-/// Whether the spec is still to be checked. That happens once: not again after this process has proven it, or after
-/// status shows that it was taken up. Nothing is sent while the cluster is paused.
+/// Each generation is checked once: it is skipped if this process has verified it or status shows it as accepted.
+/// Paused clusters are never checked.
 pub fn is_due(cluster: &TaskStoreCluster, proven_generation: Option<i64>) -> bool {
     let (status, kind) = (recorded(cluster), ConditionType::Progressing);
     let is_refused = message(&status.conditions, kind, Reason::InvalidSpec).is_some();
@@ -29,20 +28,19 @@ pub fn is_due(cluster: &TaskStoreCluster, proven_generation: Option<i64>) -> boo
     is_looked_after(cluster) && !is_taken_up && !is_proven
 }
 
-/// Returns why the API server refuses a pod of this spec, with the field, or none if it accepts one. `kept` is the last
-/// spec that it has accepted.
+/// Returns the violation if the API server rejects this spec's pod. `kept` is the last accepted spec.
 pub async fn refused(
     client: &Client,
     cluster: &TaskStoreCluster,
     kept: Option<&TaskStoreClusterSpec>,
     default_image: &str,
 ) -> Result<Option<Violation>> {
-    // The pod of a spec without any field needs no proof either.
+    // Without a previous spec, compare with the defaults, which need no check.
     let changed = inputs::changed(kept.unwrap_or(&Default::default()), &cluster.spec);
     if changed.is_empty() {
         return Ok(None);
     }
-    // A refusal need not repeat the value that it is about.
+    // Fallback for a rejection that does not quote the offending value.
     let suspects = match (kept, &cluster.spec.template) {
         (Some(_), _) => Vec::from_iter(changed.clone()).join(", "),
         (None, Some(_)) => "spec.template".into(),
@@ -58,7 +56,7 @@ pub async fn refused(
             let words = "sidecar containers need Kubernetes 1.29 or later";
             return violation("spec.template".into(), words.into());
         }
-        // A full quota says nothing yet, because the real pod replaces a running one.
+        // A full quota is inconclusive, because the real pod replaces a running one.
         Err(words) if !words.contains(quota::EXCEEDED) => {
             let advice = resources::pod::advice(cluster, &words);
             let field = blame::field(cluster, &words).unwrap_or(suspects);
@@ -78,13 +76,13 @@ pub async fn refused(
     Ok(None)
 }
 
-/// Returns the refusal of a quota that has no room for the members with such a pod.
+/// Returns the quota's message if it has no room for all members with this pod.
 async fn without_room(
     client: &Client,
     cluster: &TaskStoreCluster,
     pod: &Pod,
 ) -> Result<Option<String>> {
-    // A limit on the size of pods may refuse the pod for all members. Then at least the first member must fit.
+    // A limit on pod size may reject the combined pod. Then at least one member must fit.
     for count in [usize::try_from(cluster.spec.replicas).unwrap_or(1), 1] {
         let Err(words) = dry_run(client, &quota::times(pod.clone(), count)).await? else {
             break;
@@ -101,7 +99,7 @@ async fn without_room(
     Ok(None)
 }
 
-/// Returns the pod that the API server would make, or its reason against it.
+/// Returns the pod that the API server would create, or its rejection.
 async fn dry_run(client: &Client, pod: &Pod) -> Result<Result<Pod, String>> {
     let how = PostParams {
         dry_run: true,
@@ -115,15 +113,14 @@ async fn dry_run(client: &Client, pod: &Pod) -> Result<Result<Pod, String>> {
     }
 }
 
-/// Whether the member is a sidecar. An older API server drops the member's `restartPolicy`, and the app would then wait
-/// for the member to end.
+/// An API server without native sidecars drops the member's `restartPolicy`, and the app would wait forever for it to
+/// exit.
 fn has_sidecar(made: &Pod) -> bool {
     let spec = made.spec.as_ref();
     let member = spec.and_then(resources::pod::member_container);
     member.is_some_and(resources::sidecar::is_sidecar)
 }
 
-/// Renders the pod of a member that can never exist.
 fn nobody(cluster: &TaskStoreCluster, default_image: &str) -> Pod {
     let identity = Identity {
         cluster_id: uid(cluster),
@@ -135,8 +132,7 @@ fn nobody(cluster: &TaskStoreCluster, default_image: &str) -> Pod {
     let mut pod = resources::pod::build(cluster, &identity, image, Start::Serve, false);
     let own = names::service_account(cluster_name(cluster));
     if let Some(spec) = pod.spec.as_mut() {
-        // The cluster's own account may not exist yet. Without a name the pod gets the namespace's default
-        // account.
+        // The cluster's own ServiceAccount may not exist yet, so use the namespace's default.
         spec.service_account_name.take_if(|account| *account == own);
     }
     pod

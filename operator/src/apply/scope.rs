@@ -1,4 +1,4 @@
-//! The cluster and the clients that all actions of one pass share.
+//! The cluster and clients that the actions of one reconcile share.
 
 use crds::TaskStoreCluster;
 use crds::names::label;
@@ -17,7 +17,7 @@ pub struct Scope<'a> {
     pub cluster: &'a TaskStoreCluster,
     pub observed: &'a Observed,
     pub namespace: Namespace<'a>,
-    /// Id of the cluster's store: the recorded one, or the one on the labels of volumes that are being taken over.
+    /// The store's ID: from status, or from the labels of PVCs that are being adopted.
     pub cluster_id: String,
 }
 
@@ -48,12 +48,12 @@ impl<'a> Scope<'a> {
         key(self.cluster)
     }
 
-    /// Reads or changes what this process remembers of the cluster.
+    /// Accesses this process's in-memory state for the cluster.
     pub fn held<T>(&self, read: impl FnOnce(&mut Held) -> T) -> T {
         self.ctx.held(&self.key(), read)
     }
 
-    /// Returns the owner of an object, or an error while that is an earlier cluster of this name.
+    /// Fails if the owner is a previous cluster with this name.
     pub fn owner<K: Resource<DynamicType = ()>>(&self, found: &K) -> Result<Owner> {
         match owner(found.meta(), self.uid()) {
             Owner::Other => Err(Error::Earlier {
@@ -64,7 +64,7 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// Whether an object was made for a cluster of this name.
+    /// Whether an object is labelled with this cluster's name.
     pub fn is_labelled(&self, found: &ObjectMeta) -> bool {
         label_of(found, label::CLUSTER) == Some(self.name())
     }

@@ -1,4 +1,4 @@
-//! Writes the status of a cluster, once the version is sure to be the newest.
+//! Writes a cluster's status, conditional on the observed resourceVersion.
 
 use crds::{TaskStoreCluster, TaskStoreClusterStatus};
 
@@ -7,7 +7,7 @@ use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::world::key;
 
-/// Whether our own last status update has replaced this version of the cluster.
+/// Whether the cache is behind this process's own last status update.
 pub fn is_overtaken(ctx: &Context, cluster: &TaskStoreCluster) -> bool {
     let seen = &cluster.metadata.resource_version;
     seen.is_some() && ctx.held(&key(cluster), |held| held.replaced_version == *seen)
@@ -24,7 +24,7 @@ pub async fn write_status(
     }
     let replaced = &cluster.metadata.resource_version;
     if is_overtaken(ctx, cluster) {
-        // This pass has already written a status of its own, for example to record reserved member ids.
+        // This reconcile has already written status, for example to record reserved member IDs.
         return Err(Error::Stale {
             doing: "update status",
         });

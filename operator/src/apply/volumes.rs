@@ -1,5 +1,4 @@
-//! Creates, labels, enlarges and deletes the members' volumes, and takes claims that the user has named to begin a
-//! store with.
+//! Creates, labels, expands, adopts and deletes the members' PVCs.
 
 use crds::names::{self, annotation, label};
 use crds::{MemberId, TaskStoreCluster, quantity};
@@ -66,8 +65,7 @@ async fn remove(scope: &Scope<'_>, volume: &Seen, version: Option<&str>) -> Resu
     deleted.await
 }
 
-/// Returns the name of the claim that has the member's id. After a recovery a claim may be named after
-/// another member.
+/// Returns the name of the member's PVC. After a recovery it may be named after another member.
 pub fn name(scope: &Scope<'_>, member: MemberId) -> String {
     match scope.observed.volume_of(member) {
         Some(volume) => volume.name.clone(),
@@ -75,7 +73,7 @@ pub fn name(scope: &Scope<'_>, member: MemberId) -> String {
     }
 }
 
-/// Enlarges a volume. A refusal is remembered instead of returned, because the plan decides when to try again.
+/// A rejection is remembered instead of returned, because the plan decides when to retry.
 async fn grow(scope: &Scope<'_>, volume: &Seen, size: &str) -> Result {
     let change = json!({ "spec": { "resources": { "requests": { "storage": size } } } });
     let grown = change_claim(scope, "expand PVC", volume, change).await;
@@ -94,8 +92,8 @@ async fn grow(scope: &Scope<'_>, volume: &Seen, size: &str) -> Result {
     Ok(())
 }
 
-/// Labels the claim as the volume of `member`. The claim may have no labels of ours yet, so it is read here,
-/// and not watched before. A claim that a living cluster uses is refused.
+/// Labels a PVC as `member`'s, unless another cluster uses it. It may not have our labels yet, so it is not in the
+/// cache.
 async fn take(scope: &Scope<'_>, claim: &str, member: MemberId) -> Result {
     let doing = "adopt PVC";
     let unfit = |why: &str| Error::ClaimUnfit {
@@ -129,9 +127,8 @@ async fn take(scope: &Scope<'_>, claim: &str, member: MemberId) -> Result {
     patch::<Claim>(scope, doing, claim, &version, change).await
 }
 
-/// Checks, uncached, that a member's volume is the expected one and not retired. A member on a retired volume
-/// would ask for votes that nobody gives it. Members on exchanged volumes may have lost acknowledged entries,
-/// and could elect each other.
+/// Verifies against the API server that a member's PVC is the expected one and not retired. Members on recreated
+/// volumes may lack acknowledged entries and could elect each other.
 pub async fn recheck(scope: &Scope<'_>, member: MemberId, uid: &str) -> Result {
     let doing = "recheck PVC";
     let found = scope.namespace.get(doing, &name(scope, member)).await?;

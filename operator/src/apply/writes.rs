@@ -1,4 +1,4 @@
-//! Creates and changes objects of any kind. A change is refused if its object has moved since.
+//! Creates and updates objects of any kind. Updates are conditional on the resourceVersion.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::clients::objects::Namespaced;
 use crate::error::{Error, Result, kubernetes, outdated};
 use crate::resources::add_metadata;
 
-/// Start of the keys of our own labels and annotations.
+/// Prefix of our own label and annotation keys.
 const OURS: &str = "taskstore.dev/";
 
 /// Creates an object. Succeeds as well if the object already exists and belongs to this cluster.
@@ -29,7 +29,7 @@ pub async fn create<K: Namespaced>(scope: &Scope<'_>, doing: &'static str, objec
     }
 }
 
-/// Replaces exactly the version of an object that was found. Labels and annotations of others stay.
+/// Replaces exactly the version in `found`, preserving labels and annotations set by others.
 pub async fn replace<K: Namespaced>(
     scope: &Scope<'_>,
     doing: &'static str,
@@ -51,7 +51,7 @@ pub async fn replace<K: Namespaced>(
     replaced.map(drop).map_err(outdated(doing))
 }
 
-/// Sends a merge patch that is refused if the object has changed. A deleted object counts as changed.
+/// Sends a merge patch. Returns `Stale` if the object has changed or was deleted.
 pub async fn patch<K: Namespaced>(
     scope: &Scope<'_>,
     doing: &'static str,

@@ -1,4 +1,4 @@
-//! The program behind `kubectl taskstore`. kubectl finds it in the PATH by its name.
+//! The `kubectl taskstore` plugin. kubectl finds this binary on the PATH by its name.
 
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! Calls to members' admin ports, each with a time limit.
+//! Connects to members' admin ports, and applies timeouts to calls.
 
 use std::time::Duration;
 
@@ -20,7 +20,6 @@ pub async fn dial(target: &Target, tls: ClientTls) -> Result<admin::Client, Stat
     dialled.map_err(late).flatten()
 }
 
-/// Waits for what a member sends, up to `limit`.
 pub async fn within<T>(
     limit: Duration,
     sent: impl Future<Output = Result<T, Status>>,

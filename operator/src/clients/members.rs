@@ -6,8 +6,8 @@
 //!     └── backoff ◀────┘ closed, or silent for SILENCE_MAX
 //! ```
 //!
-//! Each pass decides which members are watched: the leader alone, or all of them while there is no leader.
-//! When a stream is closed because the leader reports on the member, the member's last own report is kept.
+//! Each reconcile decides which members to watch (`streams.rs`). A member's last report is kept after its stream is
+//! closed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,17 +27,15 @@ use crate::backoff::backoff;
 use crate::by_cluster::ByCluster;
 use crate::world::{Key, Link, Member, Report};
 
-/// Silence after which a stream is given up. A member sends a status at least every 5 s, so two may be
-/// missed.
+/// A member sends its status at least every 5 s, so this tolerates two missed messages.
 const SILENCE_MAX: Duration = Duration::from_secs(12);
-/// The first pause is short, because the listeners of a new pod come up while the operator waits for it.
+/// Short, because the operator is usually waiting for a new pod to start listening.
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(2);
-/// How often a member may report another unknown key. Strangers choose the keys that their tokens name, and must not
+/// Rate limit for reports of unknown signing keys. Unauthenticated callers choose these key IDs and must not be able to
 /// keep the operator busy.
 const KEY_PAUSE: Duration = Duration::from_mins(1);
 
-/// Everything that this process knows from members.
 pub type Members = ByCluster<Cluster>;
 
 #[derive(Default)]
@@ -46,8 +44,7 @@ pub struct Cluster {
     /// The box saves memory: a map has room for eleven entries at once, and few clusters have more than three.
     watched: BTreeMap<MemberId, Box<Watched>>,
     known: BTreeMap<MemberId, Member>,
-    /// Members with a format order in flight. Formatting reserves disk space for the log, which takes a
-    /// while.
+    /// Members with a format call in flight. It preallocates the log, which takes a while.
     formatting: BTreeSet<MemberId>,
 }
 
@@ -55,7 +52,7 @@ struct Watched {
     target: Target,
     _stream: AbortOnDropHandle<()>,
     client: Option<admin::Client>,
-    /// Whether the member has reported, or could not be reached once. Until then its silence means nothing.
+    /// The member has reported or failed at least once. Until then its silence means nothing.
     is_tried: bool,
 }
 
@@ -64,7 +61,7 @@ impl Members {
         self.with(key, |cluster| cluster.known.clone())
     }
 
-    /// Whether some watched members have neither reported nor failed yet. The cluster is woken when they do.
+    /// Whether some watched member has neither reported nor failed yet. Either will trigger a reconcile.
     pub fn is_opening(&self, key: &Key) -> bool {
         self.with(key, |cluster| {
             let mut watched = cluster.watched.values();
@@ -117,8 +114,7 @@ impl Members {
         });
     }
 
-    /// Runs a format order to a member in the background; the next report shows the outcome. Does nothing
-    /// while another format order to this member is in flight.
+    /// Runs a format call in the background, unless one is already in flight. The next report shows the outcome.
     pub fn format_beside(
         self: &Arc<Self>,
         key: &Key,
@@ -132,12 +128,12 @@ impl Members {
         tokio::spawn(async move {
             order.await;
             this.with(&key, |cluster| cluster.formatting.remove(&member));
-            // The next pass gives the order again if it has failed.
+            // The next reconcile retries the call if it failed.
             this.tell(&key, |_| true).await;
         });
     }
 
-    /// Stores the state of a member, and wakes its cluster if that has changed.
+    /// Stores a member's state, and triggers a reconcile if it changed.
     async fn note(&self, key: &Key, member: MemberId, now: Member) {
         let is_news = |cluster: &mut Cluster| {
             let Some(watched) = cluster.watched.get_mut(&member) else {
@@ -166,7 +162,7 @@ impl Members {
     }
 }
 
-/// Connects to a member and follows its status stream, again and again, until the task is aborted.
+/// Follows a member's status stream and reconnects, until the task is aborted.
 async fn follow(members: Arc<Members>, key: Key, member: MemberId, target: Target) {
     let mut failures = 0_u32;
     while let Some(tls) = members.with(&key, |cluster| cluster.tls.clone()) {
@@ -184,7 +180,7 @@ async fn follow(members: Arc<Members>, key: Key, member: MemberId, target: Targe
     }
 }
 
-/// Follows one status stream to its end, and forgets earlier failures once the member has sent anything.
+/// Reads one stream to its end. Any message resets the backoff.
 async fn listen(
     members: &Members,
     key: &Key,

@@ -1,4 +1,4 @@
-//! Clients of members' admin ports, and what all requests to the API server have in common.
+//! Clients for the members' admin ports and for the API server.
 
 pub mod api_server;
 pub mod calls;

@@ -1,4 +1,4 @@
-//! Reads and writes the objects of one namespace, uncached. `doing` names each request in its error.
+//! Uncached reads and writes in one namespace. `context` describes the request in errors.
 
 use crds::names::label;
 use k8s_openapi::NamespaceResourceScope;
@@ -83,8 +83,7 @@ impl<'a> Namespace<'a> {
         Ok(replaced.map_err(outdated(doing))?.resource_version())
     }
 
-    /// Deletes the object with this UID, and with a `version` only if it has not changed since. Another object of
-    /// the same name stays.
+    /// Deletes the object only if it has this UID and, if given, this resourceVersion.
     pub async fn delete<K: Namespaced>(
         self,
         doing: &'static str,

@@ -1,8 +1,8 @@
-//! Sends members their bucket orders, which take long. Each order runs in the background over its own
-//! connection, and news of it wakes its cluster.
+//! Sends long-running backup requests to members. Each runs in the background on its own connection, and its progress
+//! triggers a reconcile.
 //!
-//! A cluster has at most one order of each kind. A new order ends the previous one, and the member then stops
-//! its work. Only log shipping goes on when nobody listens.
+//! A cluster has at most one request of each kind. A new one cancels the previous one, which stops the member's work.
+//! Only log shipping continues after the operator disconnects.
 
 use std::any::TypeId;
 use std::collections::HashMap;
@@ -27,7 +27,7 @@ use crate::world::backups::{
     Ask, Failure, Heard, Order, Orders as Known, Pruned, Shipped, Verdict, Writing,
 };
 
-/// A member tries each kind of access for up to half a minute.
+/// A member tries each operation on the bucket for up to 30 s.
 const CHECK_TIMEOUT: Duration = Duration::from_mins(4);
 const PRUNE_TIMEOUT: Duration = Duration::from_mins(30);
 /// Time limit for opening a stream. A member sends the first message of a stream at once.
@@ -35,7 +35,7 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(20);
 /// Minimum time between two updates of `Shipped::to`.
 const SHIPPED_EVERY: Duration = Duration::from_mins(1);
 
-/// An order that is about to be given, with the way to its member.
+/// A request that is ready to be sent.
 pub struct Asked {
     pub orders: Arc<Orders>,
     pub key: Key,
@@ -44,15 +44,14 @@ pub struct Asked {
     pub tls: ClientTls,
 }
 
-/// Everything that this process has ordered.
 pub type Orders = ByCluster<Desk>;
 
 #[derive(Default)]
 pub struct Desk {
     known: Known,
-    /// The orders in flight, by the type of their outcome. An order ends when its task is dropped.
+    /// Running requests, by the type of their result. Dropping the task cancels the request.
     tasks: HashMap<TypeId, AbortOnDropHandle<()>>,
-    /// The moment since which the log should be shipped but, as far as members have reported, is not.
+    /// Since when the log should have been shipped but, according to the members' reports, was not.
     unshipped_since: Option<Instant>,
 }
 
@@ -71,7 +70,7 @@ impl Desk {
     }
 }
 
-/// Finds the orders of one kind.
+/// Selects the slot for one kind of request.
 type Kind<T> = fn(&mut Known) -> &mut Option<Order<T>>;
 
 impl Orders {
@@ -86,7 +85,7 @@ impl Orders {
 }
 
 impl Asked {
-    /// Orders a check whether a member can write, read, list and delete at a destination.
+    /// Checks that a member can write, read, list and delete at a destination.
     pub fn check(self, destination: v1::BackupDestination) {
         let kind: Kind<Verdict> = |known| &mut known.check;
         self.give(kind, move |mut client, _| async move {
@@ -104,8 +103,7 @@ impl Asked {
         });
     }
 
-    /// Orders a backup. If the bucket already has the one of this name, the member reports that one. A backup that an
-    /// earlier object of this name ordered is reported as [`Writing::Found`].
+    /// If an earlier TaskStoreBackup with this name created the backup, reports [`BackupProgress::Found`].
     pub fn back_up(self, request: v1::BackupRequest) {
         let kind: Kind<Writing> = |known| &mut known.backup;
         self.give(kind, move |mut client, told| async move {
@@ -140,7 +138,7 @@ impl Asked {
         });
     }
 
-    /// Orders a member to ship the log from now on. All other members that can be reached are told to stop.
+    /// Starts log shipping on this member, and stops it on all others that are reachable.
     pub fn ship(self, request: v1::ShipLogRequest, others: Vec<Target>) {
         let kind: Kind<Shipped> = |known| &mut known.shipping;
         let tls = self.tls.clone();
@@ -164,7 +162,7 @@ impl Asked {
         });
     }
 
-    /// Gives an order in place of the last one of its kind. `work` returns the last news of it.
+    /// Replaces the previous request of this kind. `work` returns the final outcome.
     fn give<T, F>(
         self,
         kind: Kind<T>,
@@ -204,13 +202,13 @@ fn failure(status: &Status) -> Failure {
     use Code::{DataLoss, InvalidArgument, PermissionDenied};
     Failure {
         words: status.message().to_owned(),
-        // Invalid orders, missing rights and damaged data stay as they are, so a retry cannot help.
+        // Retrying cannot fix an invalid request, a missing permission or corrupt data.
         is_final: matches!(status.code(), InvalidArgument | PermissionDenied | DataLoss),
         at: Timestamp::now(),
     }
 }
 
-/// Receives the news of one order.
+/// Records the progress of one request.
 #[derive(Clone)]
 struct Told<T> {
     orders: Arc<Orders>,
@@ -224,8 +222,7 @@ impl<T: PartialEq> Told<T> {
         self.heard(Heard::News(news)).await;
     }
 
-    /// Stores the news of an order, and wakes the cluster if it has changed. Ignores an order that is no
-    /// longer the last of its kind.
+    /// Stores the outcome and triggers a reconcile if it changed. Does nothing if the request was superseded.
     async fn heard(&self, heard: Heard<T>) {
         let is_news = |desk: &mut Desk| {
             let order = (self.kind)(&mut desk.known).as_mut();
@@ -241,7 +238,7 @@ impl<T: PartialEq> Told<T> {
     }
 }
 
-/// Follows a backup to its end, and returns the facts in its manifest.
+/// Follows a backup to completion and returns the contents of its manifest.
 async fn written(
     client: &mut admin::Client,
     request: v1::BackupRequest,
@@ -259,8 +256,7 @@ async fn written(
     Err(Status::unavailable(words))
 }
 
-/// Tells members to stop shipping the log. One that does not answer in time is left alone: two members that
-/// ship at the same time cost twice as much, but do no harm.
+/// Best effort: two members that ship at once double the cost but do no harm.
 async fn end_shipping(members: &[Target], tls: &ClientTls) {
     let told = members.iter().map(|member| async {
         let mut client = dial(member, tls.clone()).await?;
@@ -270,7 +266,7 @@ async fn end_shipping(members: &[Target], tls: &ClientTls) {
     join_all(told).await;
 }
 
-/// Reports a problem at once, and how far the log is shipped once a minute.
+/// Reports problems immediately, and progress once a minute.
 async fn follow(
     mut stream: tonic::Streaming<v1::LogShipped>,
     told: &Told<Shipped>,
@@ -307,7 +303,7 @@ mod tests {
     use crate::world::backups::About;
 
     #[test]
-    fn a_log_counts_as_shipped_once_a_member_says_so() {
+    fn the_unshipped_time_resets_when_a_member_reports_success() {
         let order = |heard| {
             Some(Order {
                 ask: Ask::first(About::Rights("bucket".into()), MemberId(1)),

@@ -1,5 +1,5 @@
-//! Reduces what members send to what decisions read. Values that change under load are left out, so a report that
-//! equals the last one needs no pass.
+//! Converts members' messages to `world` types. Values that change under load are dropped, so an unchanged report
+//! triggers no reconcile.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -190,7 +190,7 @@ fn facts(facts: v1::BackupFacts) -> TaskStoreBackupStatus {
 }
 
 impl Shipped {
-    /// Returns what is known after a member's message, except for how far the log is shipped.
+    /// Applies a member's message, except for the `to` field.
     pub fn then(self, message: v1::LogShipped, now: Timestamp) -> Self {
         let is_as_before = message.problem.is_empty() == self.problem.is_empty()
             && message.starting == self.is_starting;
@@ -218,7 +218,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_that_has_just_started_says_nothing_about_its_volume() {
+    fn a_member_without_raft_state_is_starting() {
         let mut status = v1::MemberStatus {
             phase: v1::MemberPhase::Recovering.into(),
             ..v1::MemberStatus::default()
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_feature_level_is_known_by_all_once_the_leader_has_heard_from_each_of_them() {
+    fn the_common_feature_level_needs_a_report_from_every_member() {
         let known = |peers: &[u32]| {
             let peer = |(id, level): (u64, &u32)| v1::PeerStatus {
                 member_id: id,
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_can_be_restored_to_the_second_that_it_is_said_to_be_taken_at() {
+    fn the_backup_time_is_rounded_up() {
         for (created_at_ms, second) in [(5_000, 5), (5_001, 6), (5_999, 6)] {
             let facts = facts(v1::BackupFacts {
                 created_at_ms,
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn progress_is_told_in_steps_of_ten() {
+    fn progress_is_reported_in_steps_of_ten() {
         let rows = [
             (0, 0, 0),
             (0, 100, 0),

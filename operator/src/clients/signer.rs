@@ -1,4 +1,4 @@
-//! Asks the API server who signs the tokens of ServiceAccounts. All stores share the answer.
+//! Discovers the ServiceAccount token issuer and its keys (OIDC discovery and JWKS). All stores share the result.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,9 +17,9 @@ use crate::world::{Issuer, Member, Signer, unknown_keys};
 
 const ISSUER: &str = "/.well-known/openid-configuration";
 const KEYS: &str = "/openid/v1/jwks";
-/// Lets all ServiceAccounts read both. Kubernetes makes it.
+/// The default binding that lets every ServiceAccount read both paths.
 const BINDING: &str = "system:service-account-issuer-discovery";
-/// Time limit of both requests. The pass that waits for them has other things to do.
+/// For both requests together. Short, because a reconcile is waiting.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
@@ -31,7 +31,7 @@ struct Configuration {
 }
 
 impl SignerClient {
-    /// Returns the last answer, or a new one if that is due. `members` may have met keys that are missing in it.
+    /// Returns the cached result, refreshing it if it is due. Unknown keys reported by `members` shorten the interval.
     pub async fn known(
         &self,
         client: &Client,
@@ -62,7 +62,7 @@ impl SignerClient {
         known.clone()
     }
 
-    /// Forgets the last answer, because another process may have told stores a newer one.
+    /// Drops the cached result, because another operator may have sent stores a newer one.
     pub async fn forget(&self) {
         *self.0.lock().await = Signer::default();
     }
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_answer_counts_until_the_api_server_refuses_another() {
+    async fn the_issuer_is_cached_until_a_refresh_fails() {
         let forbids = Arc::new(AtomicBool::new(false));
         let answer = |text: &'static str| {
             let forbids = forbids.clone();

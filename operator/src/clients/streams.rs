@@ -1,6 +1,6 @@
-//! Chooses the members whose status streams are open: the leader, which reports on all others, and the
-//! members that it cannot report on. During a CA rotation these are all members, because only a member itself
-//! knows which CAs it trusts. All members of a store with rules are watched, too: each meets other tokens.
+//! Selects the members to keep status streams to: the leader, which reports on its peers, and any member that it cannot
+//! report on. All members are watched during a CA rotation and on stores with access rules, because only a member
+//! itself knows its CA bundle and the tokens it has seen.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};

@@ -1,14 +1,12 @@
-//! Computes the disruption budget from Raft, never from the spec. One voter may be evicted while all voters
-//! are alive and no operation runs. Otherwise none may be.
+//! Computes the PodDisruptionBudget (PDB) from the Raft membership, never from the spec. It is *open*, allowing one
+//! eviction, while all voters are healthy and no operation runs. Otherwise it is *closed*.
 //!
-//! `maxUnavailable` would take the expected count from the spec. After a change from 5 replicas to 3 it would
-//! grant three evictions while Raft still has five voters.
+//! `maxUnavailable` would take the expected pod count from the spec. After scaling from 5 to 3 it would allow three
+//! evictions while Raft still has five voters.
 //!
-//! A closed budget is only ever closed further. It opens when its own status counts no more healthy pods than
-//! there are voters. The pod of a removed member keeps its voter label until it is gone: its deletion takes it
-//! out of the healthy count and makes Kubernetes compute the budget anew. Removing the label first would do
-//! neither, because a pod without the label belongs to no budget. The old count would then grant evictions of
-//! voters.
+//! A closed PDB reopens only when its own status counts no more healthy pods than there are voters. A removed member's
+//! pod keeps the voter label until it is gone, because its deletion is what makes Kubernetes recompute the PDB.
+//! Removing the label first would leave the old count in place and allow voters to be evicted.
 
 use crds::MemberId;
 
@@ -75,9 +73,8 @@ fn wanted(draft: &mut Draft<'_>) -> Option<u32> {
     Some(closed)
 }
 
-/// Whether a voter's pod runs. A pod that is being deleted does not count, even if Raft has not noticed yet.
-/// The pod of a fenced member counts although it is never Ready, because the member votes. The budget grants
-/// no other eviction meanwhile, because it sees a pod that is not Ready.
+/// A terminating pod is treated as down even before Raft notices. A fenced member is never Ready but still votes, so it
+/// is treated as up; the PDB itself allows no other eviction while it sees that unready pod.
 fn is_running(draft: &Draft<'_>, member: MemberId) -> bool {
     draft.observed.present_pod(member).is_some_and(|pod| {
         pod.phase == PodPhase::Running
@@ -86,7 +83,7 @@ fn is_running(draft: &Draft<'_>, member: MemberId) -> bool {
     })
 }
 
-/// Whether no eviction can be granted any more and none is under way. If not, the plan says what it waits for.
+/// Whether no eviction can be admitted and none is in progress. If not, records a wait.
 pub fn is_closed(draft: &mut Draft<'_>) -> bool {
     let counted = draft.observed.pods_counted();
     let budget = draft.observed.budget.as_ref();

@@ -1,4 +1,4 @@
-//! A change of the members in flight, and the steps that several jobs share when they change members.
+//! Steps shared by all operations that change the Raft membership.
 
 use std::collections::BTreeSet;
 
@@ -9,8 +9,8 @@ use super::waiting::Waiting;
 use crate::actions::MemberAction;
 use crate::world::{Leader, Life, VolumeState};
 
-/// A change of the members, and the leader that carries it out. A scale-out only adds members, a scale-in only
-/// removes some, and a replacement does both.
+/// A membership change and the leader that performs it. A scale-out only adds members, a scale-in only removes them,
+/// and a replacement does both.
 pub struct Change<'a> {
     pub leader: Leader<'a>,
     pub new: &'a [MemberId],
@@ -22,12 +22,12 @@ impl<'a> Change<'a> {
         Self { leader, new, old }
     }
 
-    /// Whether the joint change is done: the new members vote, and the old ones have left.
+    /// Whether the new members are voters and the old ones are gone.
     pub fn is_made(&self) -> bool {
         self.voters() == *self.leader.voters()
     }
 
-    /// Returns the voters that the joint change leads to.
+    /// Returns the voters after the change.
     pub fn voters(&self) -> BTreeSet<MemberId> {
         let mut voters = self.leader.voters().clone();
         voters.retain(|voter| !self.old.contains(voter));
@@ -35,7 +35,7 @@ impl<'a> Change<'a> {
         voters
     }
 
-    /// Whether a quorum of these voters is alive. If not, the plan says that it waits for one.
+    /// Whether a quorum of the resulting voters is alive. If not, records a wait.
     pub fn can_commit(&self, draft: &mut Draft<'_>) -> bool {
         let shortage = self.leader.shortage(&self.voters());
         if let Some((alive, needed)) = shortage {
@@ -45,7 +45,7 @@ impl<'a> Change<'a> {
     }
 }
 
-/// Orders the joint change to these voters. Returns false if the leader is not among them, and hands over first.
+/// Requests the joint consensus change. If it would remove the leader, transfers leadership instead and returns false.
 pub fn set_voters(draft: &mut Draft<'_>, leader: &Leader<'_>, voters: BTreeSet<MemberId>) -> bool {
     let stays = voters.contains(&leader.id);
     match stays {
@@ -55,7 +55,6 @@ pub fn set_voters(draft: &mut Draft<'_>, leader: &Leader<'_>, voters: BTreeSet<M
     stays
 }
 
-/// Removes all learners from the configuration.
 pub fn drop_learners(draft: &mut Draft<'_>, leader: &Leader<'_>) {
     let members = leader.raft.membership.learners.iter().copied().collect();
     draft.act(MemberAction::RemoveLearners(leader.guard(), members));
@@ -69,8 +68,8 @@ pub fn is_gone(draft: &Draft<'_>, member: MemberId) -> bool {
         && draft.observed.present_pod(member).is_none()
 }
 
-/// Hands leadership over to the oldest of the remaining voters that is caught up and may lead. A member whose node is
-/// about to be emptied would only hand over again, so it is chosen only if there is no other.
+/// Transfers leadership to the oldest remaining voter that is caught up and not fenced. Members on draining nodes are
+/// the last choice, because they would have to transfer it again.
 pub fn transfer(draft: &mut Draft<'_>, leader: &Leader<'_>, remaining: &BTreeSet<MemberId>) {
     let (observed, from) = (draft.observed, leader.id);
     let can_lead = remaining.iter().copied().filter(|member| {

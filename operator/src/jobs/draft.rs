@@ -1,4 +1,4 @@
-//! A plan, and the draft of one with the inputs that all phases read.
+//! `Plan`, and the `Draft` that the planning phases build it in.
 
 use crds::job::{BootstrapStep, Job};
 use crds::status::{BackupStatus, Identity, MemberStatus, Operation};
@@ -13,8 +13,7 @@ use crate::actions::{Action, CertificateAction, PodAction, PodEnd};
 use crate::world::backups::Orders;
 use crate::world::{self, Leader, Observed, Volume};
 
-/// An operation is overdue after this time. Status reports it then, and steps that might never end are given
-/// up.
+/// After this time an operation is reported as overdue, and steps that may never finish are abandoned.
 const OPERATION_OVERDUE_AFTER: SignedDuration = SignedDuration::from_mins(10);
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -24,11 +23,11 @@ pub struct Plan {
     pub actions: Vec<Action>,
     pub waiting: Vec<Waiting>,
     pub wake_at: Option<Timestamp>,
-    /// State of the backups. None without `spec.backup`, and while the phase `backups` is skipped.
+    /// `None` without `spec.backup`, or if the backup phase was skipped.
     pub backup_ready: Option<Readiness>,
-    /// The CA rotation in flight. Nothing else waits for it.
+    /// The CA rotation in progress.
     pub rotation: Option<Rotating>,
-    /// Whether the rules of access count. None: the condition stays as it was.
+    /// `None` leaves the AccessReady condition unchanged.
     pub ruled: Option<Ruled>,
 }
 
@@ -38,13 +37,12 @@ impl Plan {
         self.progress != *world::recorded(cluster)
     }
 
-    /// Returns what status records of the backups.
     pub fn backup(&self) -> BackupStatus {
         self.progress.backup.clone().unwrap_or_default()
     }
 }
 
-/// The identity of a cluster that has none yet.
+/// Placeholder until an identity is recorded.
 static NOBODY: Identity = Identity {
     cluster_id: String::new(),
     incarnation: 0,
@@ -56,13 +54,13 @@ pub struct Draft<'a> {
     pub cluster: &'a TaskStoreCluster,
     pub observed: &'a Observed,
     pub now: Timestamp,
-    /// The recorded identity. Until one is recorded, only `begin::identity` plans.
+    /// Until an identity is recorded, only `init::identity` runs.
     pub identity: &'a Identity,
     pub recorded: &'a TaskStoreClusterStatus,
     pub leader: Option<Leader<'a>>,
     pub wanted: Wanted<'a>,
     pub plan: Plan,
-    /// The members of each wait that is told once for all of them, by its place in `plan.waiting`.
+    /// The members of each merged wait, by its index in `plan.waiting`.
     shared: Vec<(usize, Vec<MemberId>)>,
 }
 
@@ -99,8 +97,8 @@ impl<'a> Draft<'a> {
         self.plan.actions.push(action.into());
     }
 
-    /// Deletes a member's certificate. Returns true once it is gone. The next pass follows at once, because Secrets are
-    /// not watched and no event reports the deletion.
+    /// Deletes a member's certificate and returns true once it is gone. Requeues immediately, because Secrets are not
+    /// watched.
     pub fn withdraw_certificate(&mut self, member: MemberId) -> bool {
         let is_gone = self.observed.credentials.withdrawn.contains(&member);
         if !is_gone {
@@ -125,7 +123,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Waits for a member. Waits that differ only in their members become one, so that people read one sentence.
+    /// Records a wait for a member. Waits that differ only in their members are merged into one message.
     pub fn wait_for(&mut self, member: MemberId, waiting: impl Fn(Vec<MemberId>) -> Waiting) {
         for (at, members) in &mut self.shared {
             if self.plan.waiting[*at] == waiting(members.clone()) {
@@ -141,7 +139,7 @@ impl<'a> Draft<'a> {
         self.plan.wake_at = Some(self.plan.wake_at.map_or(at, |known| known.min(at)));
     }
 
-    /// Whether this moment has come. If not, the plan wakes then.
+    /// Whether this time has been reached. If not, schedules a requeue for it.
     pub fn has_come(&mut self, at: Timestamp) -> bool {
         if at > self.now {
             self.wake_at(at);
@@ -149,7 +147,6 @@ impl<'a> Draft<'a> {
         at <= self.now
     }
 
-    /// Changes what status records of the backups.
     pub fn note_backup(&mut self, change: impl FnOnce(&mut BackupStatus)) {
         let mut backup = self.plan.backup();
         change(&mut backup);
@@ -158,14 +155,14 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Records the committed configuration that the leader reports.
+    /// Records the committed membership that the leader reports.
     pub fn note_membership(&mut self) {
         if let Some(leader) = self.leader {
             self.plan.progress.membership = Some(leader.raft.membership.clone());
         }
     }
 
-    /// Records which store this cluster is. Its founders tell the incarnation.
+    /// The incarnation is taken from the founders' IDs.
     pub fn note_identity(&mut self, cluster_id: &str, founders: Vec<MemberId>, initialized: bool) {
         self.plan.progress.identity = Some(Identity {
             cluster_id: cluster_id.to_owned(),
@@ -175,7 +172,7 @@ impl<'a> Draft<'a> {
         });
     }
 
-    /// Whether a change of the members is half done.
+    /// Whether the membership is in joint consensus or has learners.
     pub fn is_changing(&self) -> bool {
         let membership = self.leader.map(|leader| &leader.raft.membership);
         membership.is_some_and(|known| known.is_joint() || !known.learners.is_empty())
@@ -185,31 +182,30 @@ impl<'a> Draft<'a> {
         usize::try_from(self.cluster.spec.replicas).unwrap_or(1)
     }
 
-    /// Returns what status says of a member.
     pub fn known(&self, member: MemberId) -> Option<&MemberStatus> {
         let mut members = self.recorded.members.iter();
         members.find(|known| known.id == member)
     }
 
-    /// Returns the UID of the one volume that a member has for life, once it was seen.
+    /// Returns the UID of the member's PVC, which never changes once recorded.
     pub fn recorded_volume(&self, member: MemberId) -> Option<&str> {
         self.known(member)?.pvc_uid.as_deref()
     }
 
-    /// Whether the volume is its member's own, and not a later one of the same name.
+    /// Whether this is the member's original PVC, and not a recreated one with the same name.
     pub fn is_the_one(&self, volume: &Volume) -> bool {
         let known = self.recorded_volume(volume.member);
         known.is_none_or(|uid| uid == volume.uid)
     }
 
-    /// Returns the member's volume, unless that is a later one of the same name.
+    /// Returns the member's PVC, unless it was recreated.
     pub fn own_volume(&self, member: MemberId) -> Option<&'a Volume> {
         self.observed
             .volume_of(member)
             .filter(|it| self.is_the_one(it))
     }
 
-    /// Returns every member that volumes, status or the configuration show, whatever became of it.
+    /// Returns every member ID that appears on a PVC, in status or in the membership.
     fn seen(&self) -> impl Iterator<Item = MemberId> {
         let volumes = self.observed.volumes.values().map(|volume| volume.member);
         let recorded = self.recorded.members.iter().map(|known| known.id);
@@ -235,7 +231,7 @@ impl<'a> Draft<'a> {
     }
 }
 
-/// The operation in flight, of which there is at most one.
+/// The operation in progress. There is at most one.
 impl Draft<'_> {
     pub fn operation(&self) -> Option<&Operation> {
         self.plan.progress.operation.as_ref()
@@ -245,7 +241,7 @@ impl Draft<'_> {
         Some(&self.operation()?.job)
     }
 
-    /// Whether the founders are still being stamped, so that none of them has voted.
+    /// Whether the founders are still being formatted, so none of them has voted.
     pub fn is_formatting(&self) -> bool {
         !self.identity.initialized
             && matches!(self.job(), Some(Job::Bootstrap(BootstrapStep::Format(_))))
@@ -259,8 +255,8 @@ impl Draft<'_> {
         )
     }
 
-    /// Begins a job. Member numbers are reserved under the id of its operation, so the id is made of what differs
-    /// between two of them: the spec, the configuration, the time and the voter that is replaced.
+    /// Starts an operation. Its ID is the idempotency key for reserving member IDs, so it includes everything that can
+    /// distinguish two operations: generation, membership, time and the replaced voter.
     pub fn begin(&mut self, job: Job) {
         let generation = self.cluster.metadata.generation.unwrap_or(0);
         let membership = self.plan.progress.membership.as_ref();
@@ -279,7 +275,7 @@ impl Draft<'_> {
         self.renew_deadline();
     }
 
-    /// Records the next step of a job, if that job is in flight.
+    /// Records the next step, unless a different kind of operation is running.
     pub fn step(&mut self, job: Job) {
         let operation = self.plan.progress.operation.as_mut();
         if let Some(operation) = operation.filter(|it| it.job.kind() == job.kind()) {
@@ -295,27 +291,24 @@ impl Draft<'_> {
         Some(self.operation()?.deadline.as_ref()?.0)
     }
 
-    /// Whether the deadline of the operation has passed.
     pub fn is_overdue(&self) -> bool {
         self.deadline().is_some_and(|deadline| deadline <= self.now)
     }
 
-    /// Wakes at the operation's deadline, because no event reports that it has passed.
     pub fn wake_when_overdue(&mut self) {
         if let Some(deadline) = self.deadline() {
             self.has_come(deadline);
         }
     }
 
-    /// Gives the operation its whole time from now on.
     pub fn renew_deadline(&mut self) {
         if let Some(operation) = &mut self.plan.progress.operation {
             operation.deadline = self.now.checked_add(OPERATION_OVERDUE_AFTER).ok().map(Time);
         }
     }
 
-    /// Extends the deadline of an operation that makes progress. Each extension is a write to status, so it waits
-    /// until half of the time has passed.
+    /// Extends the deadline of an operation that is making progress. Each extension writes status, so it happens only
+    /// after half of the time has elapsed.
     pub fn put_off_deadline(&mut self) {
         let half = OPERATION_OVERDUE_AFTER / 2;
         if self.deadline().is_some_and(|at| self.has_come(at - half)) {
@@ -334,7 +327,7 @@ mod tests {
     use crate::fixtures::cluster;
 
     #[test]
-    fn a_job_does_not_change_the_step_of_another() {
+    fn an_operation_does_not_change_the_step_of_another() {
         let (cluster, observed) = (cluster(json!({})), Observed::default());
         let mut draft = Draft::new(&cluster, &observed, Timestamp::UNIX_EPOCH);
         let rollout = Job::Rollout(RolloutStep::Restart(MemberId(1)));

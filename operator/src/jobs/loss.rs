@@ -1,5 +1,5 @@
-//! Decides whether a member is lost, and why. Unknown is not lost: only the leader's report, the member's
-//! volume object and the member's report on its own disk count.
+//! Failure detection. A member is lost only on evidence: the leader's report, its PVC, or its own report about its
+//! disk. A member in an unknown state is never treated as lost.
 
 use std::time::Duration;
 
@@ -14,20 +14,19 @@ use crate::world::{Leader, Life, Observed, Phase, VolumeState};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
-    /// The leader does not reach the member.
+    /// The leader cannot reach the member.
     Silent,
-    /// The member's volume is gone, or was replaced by another one of the same name.
+    /// The PVC was deleted or recreated.
     VolumeGone,
-    /// The member's volume is labelled retired, although the member was not removed.
+    /// The PVC is labelled retired although the member was not removed.
     VolumeRetired,
-    /// The member has found an empty directory instead of its data.
+    /// The member found an empty directory instead of its data.
     Emptied,
-    /// The member refuses its own disk.
+    /// The member cannot use its disk.
     Damaged,
 }
 
-/// Returns why a member is lost, if it is. A member that is in no configuration and never had a volume is not.
-/// `volume_uid` is the UID of the one volume that the member was seen with.
+/// `volume_uid` is the member's recorded PVC. A member that never joined and never had a PVC cannot be lost.
 fn of(
     observed: &Observed,
     leader: &Leader<'_>,
@@ -43,13 +42,13 @@ fn of(
         .or_else(|| is_silent(observed, leader, member).then_some(Loss::Silent))
 }
 
-/// Returns what is wrong with the volume object of a member that has had one.
+/// Checks the PVC of a member that has had one.
 pub fn volume(observed: &Observed, member: MemberId, volume_uid: Option<&str>) -> Option<Loss> {
     let Some(volume) = observed.volume_of(member) else {
         return Some(Loss::VolumeGone);
     };
     let is_another = volume_uid.is_some_and(|uid| uid != volume.uid);
-    // A volume that is being deleted exists as long as a pod uses it.
+    // A terminating PVC exists as long as a pod uses it.
     let is_going = volume.life == Life::Deleting && observed.pod_of(member).is_none();
     if is_another || is_going {
         Some(Loss::VolumeGone)
@@ -60,7 +59,7 @@ pub fn volume(observed: &Observed, member: MemberId, volume_uid: Option<&str>) -
     }
 }
 
-/// Returns what is wrong with the disk of a member that was once formatted, according to the member.
+/// Checks a formatted member's own report about its disk.
 pub fn disk(observed: &Observed, member: MemberId) -> Option<Loss> {
     match observed.phase_of(member)? {
         Phase::Blank => Some(Loss::Emptied),
@@ -69,15 +68,13 @@ pub fn disk(observed: &Observed, member: MemberId) -> Option<Loss> {
     }
 }
 
-/// Whether the leader cannot reach a member. One that is too old for the store does not count: it runs without
-/// Raft, and needs only another image.
+/// A member that is too old for the store is also unreachable over Raft, but needs a newer image, not a replacement.
 fn is_silent(observed: &Observed, leader: &Leader<'_>, member: MemberId) -> bool {
     let is_too_old = matches!(observed.phase_of(member), Some(Phase::TooOld { .. }));
     !is_too_old && leader.raft.peers.get(&member) == Some(&Health::Unreachable)
 }
 
-/// Returns since when a member is lost. None if it is not. `known` is what status says of the member: the time is
-/// recorded in the pass that first sees the loss.
+/// Returns when the member was first seen as lost, if it is lost. `known` is its entry in status.
 pub fn since(
     observed: &Observed,
     leader: &Leader<'_>,
@@ -91,15 +88,14 @@ pub fn since(
     Some(since.map_or_else(|| begins(now), |since| since.0))
 }
 
-/// Returns when a loss that is first seen now began, in whole seconds, as status stores it. The time is
-/// rounded up, so that a wait that starts then is never too short.
+/// Rounds up to the whole seconds that status stores, so that a timeout starting then is never too short.
 pub fn begins(now: Timestamp) -> Timestamp {
     let is_whole = now.subsec_nanosecond() == 0;
     Timestamp::from_second(now.as_second() + i64::from(!is_whole)).unwrap_or(now)
 }
 
 impl Draft<'_> {
-    /// Returns why a member cannot do its work. None if it can, or if that is unknown.
+    /// `None` if the member is healthy or its state is unknown.
     pub fn loss(&self, leader: &Leader<'_>, member: MemberId) -> Option<Loss> {
         of(self.observed, leader, member, self.recorded_volume(member))
     }
@@ -109,13 +105,13 @@ impl Draft<'_> {
         since(self.observed, leader, member, known, self.now)
     }
 
-    /// Whether a lost member is due for its replacement. If only time is missing, the plan wakes then.
+    /// Whether a lost member is due for replacement. If it is not due yet, schedules a requeue.
     pub fn is_lost_for_good(&mut self, leader: &Leader<'_>, member: MemberId) -> bool {
         let since = self.lost_since(leader, member);
         since.is_some_and(|since| self.has_come(self.due(member, since)))
     }
 
-    /// Returns when a voter that is lost since `since` is replaced.
+    /// Returns when to replace a voter that has been lost since `since`.
     pub fn due(&self, member: MemberId, since: Timestamp) -> Timestamp {
         let is_drained = self.cluster.spec.replacement.on_drain == OnDrain::Replace
             && self.observed.is_without_node(member);

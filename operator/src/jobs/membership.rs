@@ -1,9 +1,10 @@
-//! Changes who is a member: scales, and replaces lost voters. New members join as learners, and one joint change makes
-//! them voters. A removed member first leaves the configuration, then its volume is retired, then its pod is deleted.
+//! Drives membership changes: scaling, and replacing lost voters. New members join as learners and are promoted in one
+//! joint consensus change. A removed member first leaves the membership, then its PVC is retired, then its pod is
+//! deleted.
 //!
-//! Only the leader's committed configuration says who is a member; pods never change it. Every operation can
-//! be undone until its joint change is issued. The wanted size comes before the health of members: a scale-in
-//! removes lost members first, and then there is nothing to replace.
+//! The leader's committed membership is the only source of truth; pods never change it. An operation can be rolled back
+//! until its joint change is issued. Scaling takes priority over replacement, because a scale-in removes lost members
+//! first.
 
 use crds::job::Job;
 
@@ -12,8 +13,8 @@ use super::draft::Draft;
 use super::waiting::Waiting;
 use super::{budget, replace, scale};
 
-/// Begins or ends an operation. This comes before the phases that read the roster, so that they use the one
-/// that status records.
+/// Starts or completes an operation. Runs before the phases that read the roster, so that they see the one that status
+/// records.
 pub fn plan(draft: &mut Draft<'_>) {
     let Some(leader) = draft.serving().filter(|it| !it.raft.membership.is_joint()) else {
         return;
@@ -33,7 +34,7 @@ pub fn plan(draft: &mut Draft<'_>) {
     }
 }
 
-/// Takes the next step of the operation in flight, after `healing` has requested the pods that it needs.
+/// Advances the running operation, after `healing` has requested the pods that it needs.
 pub fn change(draft: &mut Draft<'_>) {
     if !draft.identity.initialized {
         return;
@@ -43,8 +44,8 @@ pub fn change(draft: &mut Draft<'_>) {
         return replace::explain_alone(draft);
     };
     if leader.raft.membership.is_joint() {
-        // The leader or its caller was lost between the two halves of a change. Raft completes it when the same
-        // change is requested again.
+        // The leader or its caller failed between the two phases of a joint change. Requesting the same change again
+        // completes it.
         draft.wait(Waiting::JointConfiguration);
         if budget::is_closed(draft) {
             set_voters(draft, &leader, leader.voters().clone());
@@ -57,7 +58,7 @@ pub fn change(draft: &mut Draft<'_>) {
         Some(Job::Replace(old, step)) => replace::advance(draft, leader, *old, step),
         Some(_) => {}
         None => {
-            // No operation claims these learners, because status was lost. A new one gets other members.
+            // These learners belong to no operation, because the status was lost. A new operation reserves new IDs.
             if draft.is_changing() {
                 drop_learners(draft, &leader);
             }

@@ -1,6 +1,8 @@
-//! Decides what to do next, as a pure function: `plan(cluster, observed, now) -> Plan`. Each job has a folder.
-//! `progress` holds what must be remembered: the caller writes it to status before it takes any of `actions`. A member
-//! counts as down only when a leader with a quorum says so.
+//! Decides what to do next, as a pure function: `plan(cluster, observed, now) -> Plan`. `phases` lists the steps in
+//! order, and each kind of operation has its own directory.
+//!
+//! The caller writes `Plan::progress` to status before it applies any of `Plan::actions`. A member is considered down
+//! only when a leader with a quorum says so.
 
 pub mod backups;
 mod begin;
@@ -40,7 +42,7 @@ pub use wanted::{Due, Wanted, outdated};
 
 pub fn plan(cluster: &TaskStoreCluster, observed: &Observed, now: Timestamp) -> Plan {
     let mut draft = Draft::new(cluster, observed, now);
-    // Garbage collection removes the objects of a deleted cluster, and would remove anything created now.
+    // Garbage collection deletes the objects of a deleted cluster, including any created now.
     if cluster.metadata.deletion_timestamp.is_some() {
         return draft.plan;
     }
@@ -56,13 +58,12 @@ pub fn plan(cluster: &TaskStoreCluster, observed: &Observed, now: Timestamp) -> 
     draft.plan
 }
 
-/// Plans for a cluster whose store is known, phase by phase.
 fn phases(draft: &mut Draft<'_>) {
     draft.note_membership();
     objects::plan(draft, &draft.identity.cluster_id);
     rotation::plan(draft);
 
-    // While the store sleeps, is filled from a bucket or goes on from one survivor, nothing else is done.
+    // Hibernation, restore and recovery exclude everything else.
     if is_asleep(draft.cluster, &draft.plan.progress) {
         in_place::put_off(draft);
         backups::put_off(draft);
@@ -76,14 +77,14 @@ fn phases(draft: &mut Draft<'_>) {
         return;
     }
 
-    // At most one operation begins. Then the budget is closed before anything disrupts a member.
+    // Start at most one operation, then close the PDB before anything disrupts a member.
     in_place::begin(draft);
     membership::plan(draft);
     rollout::plan(draft);
     replace::spread::plan(draft);
     budget::plan(draft);
 
-    // Members get their volumes and pods, and the operation its next step.
+    // Create PVCs and pods, and advance the operation.
     founders::plan(draft);
     healing::plan(draft);
     bootstrap::plan(draft);

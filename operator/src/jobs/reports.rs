@@ -1,4 +1,4 @@
-//! The plan's reports on backups, rules of access and the replacement of the CA, for conditions and people.
+//! What the plan reports about backups, access rules and CA rotation, as input for conditions.
 
 use crds::conditions::State;
 use crds::status::RotationStep;
@@ -23,16 +23,15 @@ pub fn unknown(reason: Reason, message: impl Into<String>) -> Said {
     (State::Unknown, reason, message.into())
 }
 
-/// Content of the conditions BackupReady and BackupVerified.
+/// Input for the BackupReady and BackupVerified conditions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Readiness {
-    /// Message about a rule that `spec.backup` breaks, and about the backups that stop for it. None if all rules are
-    /// kept.
+    /// Validation error in `spec.backup`, and which backups it disables.
     pub invalid: Option<String>,
     pub standing: Standing,
     /// Why the log is not shipped although it should be.
     pub unshipped: Option<String>,
-    /// Whether backups stay that need not be kept, because a restore may read them, perhaps in another Kubernetes.
+    /// A restore, possibly in another Kubernetes cluster, may be reading expired backups.
     pub is_pruning_put_off: bool,
     pub verified: Said,
 }
@@ -41,9 +40,8 @@ pub struct Readiness {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Standing {
     Accepted,
-    /// No member has reported on the destination.
     Unchecked(String),
-    /// Backups stay impossible until somebody changes the destination or the rights.
+    /// Permanent until the destination or its permissions change.
     Refused {
         words: String,
         at: Timestamp,
@@ -51,7 +49,7 @@ pub enum Standing {
     Unavailable(String),
 }
 
-/// A CA rotation in flight, and what it waits for.
+/// A CA rotation in progress, and what it waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rotating {
     pub step: RotationStep,
@@ -59,7 +57,7 @@ pub struct Rotating {
     pub unheard: Vec<MemberId>,
     /// Members that still use an earlier CA bundle. The kubelet updates their files within two minutes.
     pub behind: Vec<MemberId>,
-    /// When clients will have had time to read the new bundle. None if they have had it.
+    /// End of the overlap period for clients. `None` once it has passed.
     pub clients_until: Option<Timestamp>,
 }
 
@@ -91,10 +89,9 @@ impl Rotating {
 }
 
 rows! {
-    /// Whether the rules of access count.
+    /// Input for the AccessReady condition.
     #[derive(Clone, Debug, PartialEq, Eq)]
     Ruled, told -> (Reason, String) {
-        /// The spec has no rules, and neither has the store.
         Open => (Reason::RulesCount, "authorization is disabled".into());
 
         Counts => (Reason::RulesCount, "the rules in spec.access are in effect".into());
@@ -108,13 +105,11 @@ rows! {
             "spec.access: {words}; the last valid rules stay in effect until this is fixed",
         ));
 
-        /// Containers beside these members get their token with another pod. Until then the store keeps its last rules.
         WaitForPods(members: Vec<MemberId>) => (Reason::RulesWaitForPods, format!(
             "spec.access takes effect once the pods of {} are recreated with a token for their app containers",
             list(members),
         ));
 
-        /// The Secret with the tokens of callers is missing or wrong.
         Tokens(name: String, state: ClientSecret) => match state {
             ClientSecret::Invalid(what) =>
                 (Reason::SecretInvalid, format!("Secret {name} referenced by spec.access is invalid: {what}")),

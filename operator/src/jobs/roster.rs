@@ -1,4 +1,4 @@
-//! Lists the members that should have a pod, from Raft's committed configuration and the operation in flight.
+//! The roster: the members that should have a pod, from the committed membership and the running operation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,15 +10,14 @@ use crate::world::Leader;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Seat {
-    /// A voter of the configuration, or a founder of the first one. The disruption budget counts its pod.
+    /// A voter, or a founder before initialization. The PDB selects its pod.
     Voter,
     Learner,
-    /// A new member of a scale-out or a replacement, which is in no configuration yet.
+    /// Reserved by a scale-out or replacement, but not yet added to the membership.
     Joining,
 }
 
 impl Draft<'_> {
-    /// Returns the members that should have a pod, as the operation in flight leaves them.
     pub fn seats(&self) -> BTreeMap<MemberId, Seat> {
         roster(&self.plan.progress, self.leader.as_ref())
     }
@@ -30,9 +29,8 @@ impl Draft<'_> {
     }
 }
 
-/// Returns the members that should have a pod. Without a leader, the configuration that was recorded last
-/// counts. Starting a member that has left since is harmless, because nobody elects it. Keeping a voter down
-/// is not.
+/// Without a leader, this uses the membership in status. Starting a member that has since been removed is harmless,
+/// because nobody elects it; leaving a voter down is not.
 pub fn roster(
     progress: &TaskStoreClusterStatus,
     leader: Option<&Leader<'_>>,
@@ -49,7 +47,7 @@ pub fn roster(
         Some(Job::ScaleOut(step) | Job::Replace(_, step)) => {
             add(Seat::Joining, &mut step.members().iter())
         }
-        // An adoption also starts the members of a configuration that may not have been committed.
+        // An adoption also starts the members of a possibly uncommitted membership.
         Some(Job::Adopt(AdoptStep::Inspect(all) | AdoptStep::Start(all))) => {
             add(Seat::Learner, &mut all.iter())
         }
@@ -61,13 +59,13 @@ pub fn roster(
             add(Seat::Learner, &mut known.learners.iter());
             add(Seat::Voter, &mut known.voters.union(&known.joint));
         }
-        // No member has reported the first configuration yet.
+        // No member has reported the initial membership yet.
         _ => add(Seat::Voter, &mut identity.founders.iter()),
     }
     seats
 }
 
-/// Whether a member fills its volume beside the store, and is in no configuration before that stops.
+/// Whether this is the new member of an in-place restore, which is outside the membership until the cutover.
 pub fn is_beside(progress: &TaskStoreClusterStatus, member: MemberId) -> bool {
     let job = progress.operation.as_ref().map(|operation| &operation.job);
     matches!(job, Some(Job::RestoreInPlace(step)) if step.ordered().new == member)

@@ -1,4 +1,4 @@
-//! Why the operator waits, in a closed list, each with its reason and the words that people read in a condition.
+//! Every reason the operator can wait for, with its condition reason and message.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use crate::world::{ClientSecret, Filled, clock, list, short};
 
 pub struct Told {
     pub said: Said,
-    /// Whether members or their data are in danger, which the condition Degraded then says as well.
+    /// Members or their data are at risk, so the Degraded condition reports this too.
     pub degrades: bool,
 }
 
@@ -59,7 +59,7 @@ rows! {
             "the PVCs in spec.recovery.fromClaims belong to several stores ({}): list the PVCs of only one", ids.join(", "),
         ));
 
-        /// Claims that can be named to begin with, because no quorum of their members can start on them.
+        /// Adoption lacks a quorum, but these PVCs could be used for a recovery.
         ClaimsToName(claims: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
             "if no other PVC can be recovered, set spec.recovery.fromClaims to [{}]: a new incarnation then starts \
              from the volume with the most recent log, and writes that only other volumes had are lost", claims.join(", "),
@@ -98,7 +98,7 @@ rows! {
         Unschedulable {
             members: Vec<MemberId>,
             trouble: String,
-            /// Whether the spec requires a node without another member, and that is what is missing.
+            /// The cause is the required anti-affinity between members.
             lacks_node: bool
         } => {
             let missing = match lacks_node {
@@ -120,7 +120,7 @@ rows! {
             "the volume of {} is missing, empty or was replaced; a member ID is never reused with a new volume", short(*member),
         ));
 
-        /// The claims of these members are others than before, and nobody leads. A backup tool may have restored them.
+        /// The PVCs were recreated, perhaps by a backup tool, and there is no leader.
         VolumesExchanged(members: Vec<MemberId>) => harm(Reason::VolumeLost, format!(
             "the PVCs of {} were recreated, and members do not start on them automatically; to recover from these \
              volumes, delete this cluster with spec.storage.whenDeleted set to Retain, then recreate it with the PVCs \
@@ -151,7 +151,6 @@ rows! {
              until the label is removed", short(*member),
         ));
 
-        /// A Secret that the spec names for the client port is missing or useless.
         ClientSecret(name: String, state: ClientSecret) => wait(Reason::WaitingForCertificates, match state {
             ClientSecret::Missing => {
                 format!("Secret {name} referenced by spec.tls was not found; members cannot start without it")
@@ -215,7 +214,7 @@ rows! {
             "{} is the only voter, so there is no replica to rebuild it from", short(*member),
         ));
 
-        /// `void` is the nonce that the spec carries instead.
+        /// `void` is the outdated nonce in the spec, if any.
         Acknowledgement(source: MemberId, nonce: String, void: Option<String>) => {
             let given = void.as_ref().map_or(String::new(), |void| {
                 format!("; the current value ({void}) does not match")
@@ -231,7 +230,7 @@ rows! {
             "{} is checking the bucket for incarnations already in use", short(*member),
         ));
 
-        /// Pods of the lost incarnation whose end nobody confirms.
+        /// Pods of the old incarnation that are stuck terminating.
         Unconfirmed { members: Vec<MemberId>, source: MemberId } => {
             let ids = members.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
             wait(Reason::WaitingForPodDeletion, match members.contains(source) {
@@ -257,7 +256,6 @@ rows! {
             ),
         });
 
-        /// How far a member has filled its volume from a bucket.
         Restore(member: MemberId, filled: Option<Filled>) => {
             let member = short(*member);
             let words = match filled {
@@ -307,15 +305,15 @@ rows! {
 }
 
 rows! {
-    /// How a store gets larger volumes whose class does not let them grow.
+    /// How to get larger volumes when the storage class cannot expand them.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     WayOut, words -> &'static str {
-        /// Any one member can be had again from the others.
+        /// Each member can be rebuilt from the others.
         Successors =>
             "delete the PVC and pod of one member at a time and wait for its replacement to catch up: replacements \
              get volumes of the new size";
         ScaleOut => "scale out to 3 first, because this is the only copy of the data";
-        /// The volume holds nothing yet that the bucket lacks.
+        /// The volume holds nothing that is not in the bucket.
         Order => "delete the cluster and restore again with a larger storage.size";
     }
 }

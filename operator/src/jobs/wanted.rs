@@ -11,14 +11,14 @@ use crate::world::{App, Life, Observed, Owner, Pod, PodPhase, Start, audiences};
 /// The change that a pod needs to match the spec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Due {
-    /// The image is right; only its name in the spec changed.
+    /// Only the image annotation differs; the image itself is right.
     Name,
-    /// Another image, in the pod as it is.
+    /// The member's image, changed in place.
     Image,
-    /// Other images of the containers around the member, which runs on.
+    /// App images, changed in place. The member keeps running.
     App,
-    /// Another pod. On nodes before Kubernetes 1.32 that includes another image of a sidecar, which the kubelet
-    /// ignores there.
+    /// The pod must be recreated. Before Kubernetes 1.32 this includes sidecar image changes, which the kubelet
+    /// ignores.
     Template,
 }
 
@@ -28,9 +28,9 @@ pub struct Wanted<'a> {
     restarted_at: Option<Timestamp>,
     pub image: &'a str,
     pub app_images: BTreeMap<String, String>,
-    /// The user's containers that are sidecars themselves.
+    /// App containers that are native sidecars themselves.
     sidecars: BTreeSet<String>,
-    /// The audience of the token that containers beside a member need. None without rules of access.
+    /// Audience of the token that app containers need. `None` without access rules.
     audience: Option<String>,
     old_nodes: &'a BTreeSet<String>,
     hashes: BTreeMap<u32, String>,
@@ -75,16 +75,15 @@ impl<'a> Wanted<'a> {
         }
         let hash = self.hashes.get(&pod.renderer_revision);
         let is_rendered_otherwise = hash.is_some_and(|hash| *hash != pod.template_hash);
-        // The token is no part of the hash: a pod that has one keeps it when the rules are taken away.
+        // The token is not hashed, so that removing the rules restarts nothing.
         let app = pod.app.as_ref();
         let lacks_token =
             self.audience.is_some() && app.is_some_and(|app| app.audience != self.audience);
-        // `restartedAt` is no part of the hash: a GitOps tool may take it out of the spec again, or put an earlier
-        // one back, and that must not restart everything a second time.
+        // Neither is `restartedAt`: a GitOps tool may remove or revert it, which must not cause a second restart.
         if is_rendered_otherwise || lacks_token || self.restarted_at > pod.restarted_at {
             Some(Due::Template)
         } else if pod.named_image.as_ref() == self.named_image {
-            // A pod keeps its image while the spec names none, so a new default restarts nobody.
+            // A pod keeps its image while `spec.image` is unset, so a new default restarts nothing.
             app.is_some_and(|app| app.images != self.app_images)
                 .then_some(Due::App)
         } else if pod.image == self.image {
@@ -94,13 +93,13 @@ impl<'a> Wanted<'a> {
         }
     }
 
-    /// Returns what a pod lacks, if a container has to restart for it.
+    /// Returns the pending change if it needs a container restart.
     pub fn restart(&self, pod: &Pod) -> Option<Due> {
         self.due(pod).filter(|due| *due != Due::Name)
     }
 }
 
-/// Returns the members whose pod is not yet what the spec asks for.
+/// Returns the members whose pod needs a restart to match the spec.
 pub fn outdated(cluster: &TaskStoreCluster, observed: &Observed) -> Vec<MemberId> {
     let wanted = Wanted::of(cluster, observed);
     let is_outdated = |pod: &&Pod| pod.start == Start::Serve && wanted.restart(pod).is_some();

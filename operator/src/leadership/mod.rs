@@ -1,4 +1,4 @@
-//! Elects the one operator that acts, with a Lease that is replaced by its resourceVersion.
+//! Leader election between operator replicas, using a Lease updated with compare-and-swap on its resourceVersion.
 //!
 //! ```text
 //!            create / take an expired or released Lease
@@ -7,11 +7,11 @@
 //!     └──── renew deadline passed, or another one holds it ──┘
 //! ```
 //!
-//! The term of another holder is measured on our own monotonic clock, from when we first saw its record, so
-//! the clocks of two machines are never compared. A leader steps down before others may take the Lease: its
-//! deadline is shorter, and counts from before the request was sent. The election avoids duplicate work but
-//! is not a fence. Every effect is guarded by itself, so two operators at once do no harm. (kube has no
-//! leader election, and the crates that add one patch the Lease without a resourceVersion.)
+//! Another holder's term is measured on the local monotonic clock, from when its record was first seen, so clocks are
+//! never compared across machines. A leader steps down before others may take over: its deadline is shorter, and starts
+//! before its request was sent. The election avoids duplicate work but does not fence. Every write has its own
+//! precondition, so two active operators do no harm. (kube has no leader election, and the crates that add one patch
+//! the Lease without a resourceVersion.)
 
 mod term;
 
@@ -114,7 +114,7 @@ impl Candidate {
     async fn look_and_write(&mut self, started: Instant) -> Result<bool, kube::Error> {
         let (name, how) = (&self.settings.name, PostParams::default());
         let found = self.leases.get_opt(name).await?;
-        // A holder's term is counted from the answer. Counted from the request, it would end too early.
+        // A holder's term starts at the response. Starting it at the request would end it too early.
         let now = Instant::now();
         self.seen = found.map(|lease| Seen::then(self.seen.as_ref(), lease, now));
         let wanted = self.lease();
@@ -179,8 +179,8 @@ impl Candidate {
     }
 }
 
-/// Publishes the role if it has changed, and returns whether it has. A renewal must wake nobody, because
-/// every change of role makes the controller queue all clusters.
+/// Publishes the role if it changed, and returns whether it did. A renewal must not notify anyone, because every
+/// notification queues all clusters.
 fn tell(role: &watch::Sender<Role>, now: Role) -> bool {
     role.send_if_modified(|known| std::mem::replace(known, now) != now)
 }
@@ -190,7 +190,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_renewed_lease_wakes_nobody() {
+    fn a_renewal_notifies_nobody() {
         let (role, mut seen) = watch::channel(Role::Standby);
         assert!(tell(&role, Role::Leading));
         assert_eq!(*seen.borrow_and_update(), Role::Leading);

@@ -1,5 +1,5 @@
-//! Measures clusters at each scrape. Their number has no bound, so they are counted by what their conditions say, and
-//! only the hundred worst are named.
+//! Per-cluster metrics, computed at each scrape. To limit cardinality, clusters are aggregated by condition and only
+//! the worst hundred get their own series.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +23,6 @@ use super::Labels;
 use crate::clients::orders::Orders;
 use crate::world::{Key, key, recorded};
 
-/// Clusters that one metric names.
 const NAMED_MAX: usize = 100;
 
 /// The type, status and reason of a condition.
@@ -58,7 +57,7 @@ impl Collector for Clusters {
 
 fn conditions(encoder: &mut DescriptorEncoder<'_>, all: &[Arc<TaskStoreCluster>]) -> fmt::Result {
     let mut counts = BTreeMap::<Said, i64>::new();
-    // The list of condition types begins with those that matter most, so the worst clusters come first.
+    // Condition types are ordered by severity, so the worst clusters come first.
     let mut troubles = BTreeSet::new();
     for cluster in all {
         said(cluster).for_each(|said| *counts.entry(said).or_default() += 1);
@@ -113,8 +112,7 @@ fn gauges(
     Ok(())
 }
 
-/// Returns the labels that name a cluster. They are those of the members' metrics, where the chart's PodMonitor adds
-/// them.
+/// Uses the same labels that the chart's PodMonitor adds to the members' metrics.
 fn named((namespace, name): &Key) -> [(&str, &str); 2] {
     [
         ("namespace", namespace.as_str()),
@@ -134,8 +132,7 @@ fn labels((condition, status, reason): Said) -> Labels<3> {
     ]
 }
 
-/// Returns a cluster's conditions, as far as their types, statuses and reasons are ours. Conditions that
-/// others write must not create new series.
+/// Returns only known conditions: those written by others must not create new series.
 fn said(cluster: &TaskStoreCluster) -> impl Iterator<Item = Said> {
     recorded(cluster).conditions.iter().filter_map(|known| {
         let mut statuses = ["True", "False", "Unknown"].into_iter();
@@ -145,7 +142,7 @@ fn said(cluster: &TaskStoreCluster) -> impl Iterator<Item = Said> {
     })
 }
 
-/// Whether a person should know of what a condition says.
+/// Whether a condition needs attention.
 fn is_trouble((condition, status, reason): &Said) -> bool {
     use ConditionType::{Degraded, Paused, Progressing, Reconciling, Stalled};
     match condition {
@@ -183,7 +180,7 @@ mod tests {
     use crate::metrics::tests::text_of;
 
     #[test]
-    fn without_its_log_shipped_a_cluster_would_lose_what_came_after_its_newest_backup() {
+    fn without_log_shipping_the_loss_window_starts_at_the_newest_backup() {
         let at = |text: &str| text.parse::<Timestamp>().expect("a time");
         let now = at("2026-01-02T03:00:10Z");
         // Each row expects two ages: with a newest state that is 10 s old, and with nothing in the bucket
@@ -220,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn clusters_are_counted_by_what_their_conditions_say() {
+    fn clusters_are_aggregated_by_condition() {
         let text = text_of(&[
             ["a", "Quorate", "True", "QuorumAlive"],
             ["b", "Quorate", "False", "QuorumLost"],
@@ -237,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn only_clusters_in_trouble_are_named() {
+    fn only_unhealthy_clusters_get_their_own_series() {
         let text = text_of(&[
             ["fine", "Quorate", "True", "QuorumAlive"],
             ["dead", "Quorate", "False", "QuorumLost"],

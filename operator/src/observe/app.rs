@@ -1,4 +1,4 @@
-//! Reads the user's containers in a member's pod, and tells the member's readiness from theirs.
+//! Reads the app containers of a pod in sidecar mode, and separates the member's readiness from theirs.
 
 use crds::names::{MEMBER_CONTAINER, annotation};
 use k8s_openapi::api::core::v1::{ContainerStatus, PodCondition, PodSpec, PodStatus};
@@ -6,8 +6,8 @@ use k8s_openapi::api::core::v1::{ContainerStatus, PodCondition, PodSpec, PodStat
 use crate::resources::sidecar::{is_sidecar, token_audience};
 use crate::world::App;
 
-/// Reasons of a pod that is not Ready because of its containers or its readiness gates. A pod whose node does
-/// not answer is not Ready either, but its condition has no reason.
+/// Reasons for a pod that is unready because of its containers or readiness gates. On an unreachable node the condition
+/// has no reason.
 const OF_CONTAINERS: [&str; 2] = ["ContainersNotReady", "ReadinessGatesNotReady"];
 /// Reasons why a container waits while it starts normally.
 const STARTING: [&str; 2] = ["ContainerCreating", "PodInitializing"];
@@ -19,14 +19,13 @@ pub fn status_of<'a>(status: &'a PodStatus, container: &str) -> Option<&'a Conta
         .find(|known| known.name == container)
 }
 
-/// Whether the member shares its pod with containers of the user.
 pub fn is_beside(spec: &PodSpec) -> bool {
     let mut init = spec.init_containers.iter().flatten();
     init.any(|container| container.name == MEMBER_CONTAINER)
 }
 
-/// Whether the member is Ready, even if other containers of its pod are not. If the pod is not Ready for
-/// another reason than its containers, its node does not answer, and the member does not count as Ready.
+/// Whether the member is Ready, regardless of the app containers. If the pod is unready for any other reason, its node
+/// is unreachable and the container status is stale.
 pub fn is_member_ready(member: Option<&ContainerStatus>, pod: Option<&PodCondition>) -> bool {
     let is_ready = member.is_some_and(|member| member.ready);
     let is_heard = pod.is_some_and(|pod| {
@@ -83,8 +82,7 @@ fn trouble(container: Option<&ContainerStatus>, is_replaced: bool) -> Option<Str
         None => Some("has not started".into()),
         Some(_) if is_replaced => Some("still runs the previous image".into()),
         Some(known) if known.ready => None,
-        // The message is left out, because it counts the seconds of a back-off and would change status all
-        // the time.
+        // Omit the kubelet's message: it contains the back-off time and would keep changing the status.
         Some(known) => Some(match waits_for(known) {
             Some((reason, _)) => format!("is not Ready: {reason}"),
             None => "is not Ready".into(),
@@ -147,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn an_app_that_does_not_run_says_nothing_about_its_member() {
+    fn a_failing_app_does_not_affect_its_member() {
         for (phase, app, words) in [
             (
                 "Running",
@@ -175,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_does_not_run_is_in_trouble_whatever_the_app_says() {
+    fn a_failing_member_is_reported_even_if_the_app_is_ready() {
         let app = || running("app", "a");
         let broken = container("taskstore", false, "m", waiting("CrashLoopBackOff"));
         let pod = seen("Running", broken, app(), unready());
@@ -190,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_does_not_answer_takes_the_members_word_back() {
+    fn a_member_on_an_unreachable_node_is_not_ready() {
         let (member, app) = (running("taskstore", "m"), running("app", "a"));
         let lost = json!({"type": "Ready", "status": "False"});
         assert!(!seen("Running", member.clone(), app.clone(), lost).ready);
@@ -201,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn an_app_container_that_is_to_go_is_not_taken_for_the_new_one() {
+    fn an_app_container_awaiting_its_new_image_is_not_ready() {
         let well = json!({"type": "Ready", "status": "True"});
         let (member, old) = (running("taskstore", "m"), running("app", "old"));
         let app = seen("Running", member, old, well).app.unwrap();

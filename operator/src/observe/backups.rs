@@ -1,4 +1,4 @@
-//! Reads the TaskStoreBackups of a cluster, and what restores read of them.
+//! Reads a cluster's TaskStoreBackups, and which of them are in use by restores.
 
 use std::sync::Arc;
 
@@ -9,8 +9,7 @@ use super::objects::life;
 use crate::world::backups::{Backup, Backups, Orders};
 
 impl Backups {
-    /// Collects a cluster's backups, and what restores read of them. `restores`
-    /// are from all namespaces, because a clone is often made in another one.
+    /// `restores` come from all namespaces, because clones are often created in another one.
     pub fn of(
         cluster: &TaskStoreCluster,
         backups: &[Arc<TaskStoreBackup>],
@@ -40,7 +39,7 @@ pub fn backup(object: &TaskStoreBackup) -> Option<Backup> {
     })
 }
 
-/// Returns the backup of this cluster that a restore in flight reads. `Some(None)` stands for any backup.
+/// Returns the backup of this cluster that a running restore reads. `Some(None)` means that it may read any.
 fn reads(restore: &TaskStoreRestore, cluster: &TaskStoreCluster) -> Option<Option<String>> {
     let status = restore.status.clone().unwrap_or_default();
     if status.phase.is_final() {
@@ -62,7 +61,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_restore_in_flight_keeps_what_it_reads_wherever_it_is() {
+    fn a_running_restore_in_any_namespace_protects_its_backup() {
         let cluster: TaskStoreCluster = serde_json::from_value(json!({
             "apiVersion": "taskstore.dev/v1alpha1",
             "kind": "TaskStoreCluster",

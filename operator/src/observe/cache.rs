@@ -1,5 +1,5 @@
-//! Caches what one watch has seen, with an index by cluster, so that a pass reads only the objects of its own
-//! cluster. kube's own store has no such index, and holds only whole objects.
+//! A watch cache indexed by cluster, so that a reconcile reads only its own objects. kube's store has no such index and
+//! holds only whole objects.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::mem::take;
@@ -21,7 +21,7 @@ struct Known<V> {
     objects: HashMap<Key, (Key, V)>,
     /// The names of the objects of each cluster.
     names: BTreeMap<Key, BTreeSet<String>>,
-    /// The objects of a list that is still being read.
+    /// Buffer for a list that is still being read.
     listed: Vec<(Key, (Key, V))>,
     is_filled: bool,
 }
@@ -47,7 +47,6 @@ impl<V> Known<V> {
 }
 
 impl<V: Clone> Default for Cache<V> {
-    /// Returns a cache that no watch has filled yet.
     fn default() -> Self {
         Self(Arc::new(RwLock::new(Known {
             objects: HashMap::new(),
@@ -72,15 +71,14 @@ impl<V: Clone> Cache<V> {
         cache
     }
 
-    /// Applies an event of the watch, and returns the clusters to wake. The objects of a new list count only when the
-    /// list is complete.
+    /// Applies a watch event and returns the clusters to reconcile. A relist takes effect only once it is complete.
     pub fn note<K: OfCluster>(&self, event: Event<K>, keep: impl Fn(K) -> V) -> Vec<Key> {
         let entry = |mut object: K| {
             let namespace = object.namespace()?;
             let cluster = (namespace.clone(), object.cluster()?.to_owned());
             object.meta_mut().managed_fields = None;
             object.slim();
-            // A parsed object has spare capacity. Its clone has none, so the cache takes less memory.
+            // Cloning drops the spare capacity of the parsed object, which saves memory.
             Some((
                 (namespace, object.name_any()),
                 (cluster, keep(object.clone())),
@@ -102,7 +100,7 @@ impl<V: Clone> Cache<V> {
                 woken.extend(known.objects.get(&key).map(|(cluster, _)| cluster.clone()));
                 known.remove(&key);
             }
-            // Objects that were deleted while the watch was interrupted cause no events, so every cluster is woken.
+            // Deletions during a broken watch produce no events, so reconcile every cluster.
             Event::InitDone => {
                 woken.extend(take(&mut known.names).into_keys());
                 (known.objects, known.is_filled) = (HashMap::new(), true);
@@ -119,7 +117,7 @@ impl<V: Clone> Cache<V> {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether the cache holds everything that existed when the watch began.
+    /// Whether the initial list is complete.
     pub fn is_filled(&self) -> bool {
         self.known().is_filled
     }
@@ -170,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_has_what_was_last_seen_to_be_its_own() {
+    fn the_index_follows_events_and_relists() {
         let cache = Cache::default();
         let mut woken = Vec::new();
         let mut tell = |event: Event<Pod>| {

@@ -1,4 +1,4 @@
-//! Reads the pod of a restore drill, and its report once it has ended.
+//! Reads the pod of a restore test, and its result.
 
 use crds::destination::Lineage;
 use crds::names::annotation;
@@ -15,7 +15,7 @@ use crate::resources::drill::CONTAINER;
 use crate::world::backups::interrupted;
 use crate::world::{DrillPod, Owner};
 
-/// The report that the drill writes as its container's termination message.
+/// The container's termination message, written by the `taskstore` binary.
 #[derive(Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Report {
@@ -24,7 +24,7 @@ enum Report {
         compared: Option<String>,
         gap: Option<String>,
     },
-    /// `is_final` says whether another try would end in the same way.
+    /// `is_final` means that a retry would fail the same way.
     Problem { words: String, is_final: bool },
 }
 
@@ -46,8 +46,7 @@ struct OfLineage {
     incarnation: u16,
 }
 
-/// Reads a drill from a pod. Returns none for other pods, and for drills of an earlier cluster of the same
-/// name.
+/// Returns `None` for other pods, and for restore tests of a previous cluster with this name.
 pub fn drill(pod: &core::Pod, cluster_uid: &str) -> Option<DrillPod> {
     let meta = &pod.metadata;
     let status = pod.status.clone().unwrap_or_default();
@@ -97,7 +96,7 @@ fn ended(about: &str, created: Option<&Time>, status: &core::PodStatus) -> Drill
                 drill.outcome = DrillOutcome::Failed;
             }
         }
-        // A drill without a report was killed. The container has the reason, or the pod.
+        // Without a report, the container was killed.
         None => {
             let reason = ended.and_then(|ended| ended.reason.as_deref());
             let reason = reason.or(status.reason.as_deref()).unwrap_or("no reason");
@@ -152,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_drill_says_is_read_and_what_ended_it_otherwise_too() {
+    fn the_result_comes_from_the_termination_message_or_reason() {
         let passed = r#"{"drilled": {"restorable": {"lineage": {"cluster_id": "c", "incarnation": 2},
             "backup": "b-2", "log_id": {"term": 3, "index": 9}, "wall_time_ms": 1769860800123,
             "state_hash": "5a", "tasks": 4}, "compared": "b-1", "gap": null}}"#;

@@ -1,4 +1,4 @@
-//! Reads the TaskStoreRestores that ask for a restore in place of a cluster.
+//! Reads the in-place TaskStoreRestores of a cluster.
 
 use std::sync::Arc;
 
@@ -7,8 +7,8 @@ use kube::ResourceExt;
 
 use crate::world::{InPlace, RestoreOrder};
 
-/// Returns the open restores in place of a cluster, oldest first, from the restores that name it.
-/// Restores that are being deleted, or that were for an earlier cluster of the same name, do not count.
+/// Returns the unfinished ones, oldest first. Skips those that are being deleted or belong to a previous cluster with
+/// this name.
 pub fn in_place(cluster: &TaskStoreCluster, restores: &[Arc<TaskStoreRestore>]) -> Vec<InPlace> {
     let mut found = Vec::from_iter(restores.iter().filter_map(|it| read(it, cluster)));
     found.sort_by(|one, other| (one.created, &one.uid).cmp(&(other.created, &other.uid)));

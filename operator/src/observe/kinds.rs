@@ -1,5 +1,4 @@
-//! Objects that belong to a cluster, in the form in which they are cached: without the fields that the operator never
-//! reads, and packed.
+//! The cached form of a cluster's objects: stripped of unused fields, and serialized.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -17,7 +16,7 @@ use serde::de::DeserializeOwned;
 
 use crate::resources::label_of;
 
-/// An object that belongs to a cluster. A change of the object wakes that cluster.
+/// An object that belongs to a cluster. Changing it triggers a reconcile of that cluster.
 pub trait OfCluster: Resource + Clone + Send + 'static {
     /// Returns the name of the cluster. Owner references do not help, because retained volumes have no owner.
     fn cluster(&self) -> Option<&str> {
@@ -110,8 +109,7 @@ impl OfCluster for TaskStoreBackup {
 }
 
 impl OfCluster for TaskStoreRestore {
-    /// Returns the cluster that the restore fills. The cluster whose backups it reads only has to keep them,
-    /// so it is not woken.
+    /// Returns the target cluster. The source cluster only has to keep its backups and needs no reconcile.
     fn cluster(&self) -> Option<&str> {
         Some(&self.spec.cluster.name)
     }
@@ -125,7 +123,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn what_is_left_out_of_a_pod_is_not_read() {
+    fn stripping_a_pod_keeps_every_field_that_is_read() {
         let app = json!({"initContainers": [{"name": "proxy", "restartPolicy": "Always"}], "containers": [{"name": "app"}]});
         let bucket = json!({"destination": {
             "url": "file:///backups", "credentials": {"name": "s3"}, "volumeClaim": {"name": "nfs"},

@@ -1,4 +1,4 @@
-//! Reads Kubernetes: watches fill caches, and each pass reads one cluster's objects from them.
+//! Reads Kubernetes: watches fill caches, and each reconcile builds one cluster's `Observed` from them.
 //!
 //! ```text
 //!  watches ──▶ cache.rs ──▶ snapshot.rs ──▶ world::Observed

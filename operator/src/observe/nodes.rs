@@ -1,5 +1,5 @@
-//! Caches what the operator reads of nodes, where it may watch them: which ones are about to be emptied, which
-//! would accept a member's pod, whether they have zones, and their version of Kubernetes.
+//! The node cache, used if the operator may watch nodes: which are draining, which could take a member, their zones and
+//! their Kubernetes version.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
@@ -16,11 +16,11 @@ use crate::resources::placement::ZONE;
 /// Prefix of Kubernetes' own taints. They mark a node as unhealthy or closed, so they rule it out even if a
 /// pod tolerates them.
 const OF_KUBERNETES: &str = "node.kubernetes.io/";
-/// Taints of nodes that are about to be emptied or have failed for good, by the start of their keys. Autoscalers and
-/// the tools of clouds set them instead of cordoning the node, or before they do.
+/// Key prefixes of taints that mark a node for removal. Autoscalers and cloud tools set them instead of cordoning the
+/// node, or before.
 const REMOVAL: [&str; 7] = [
     "ToBeDeletedByClusterAutoscaler",
-    // Karpenter's name for it changed with its version 1.
+    // Karpenter renamed the taint in version 1.
     "karpenter.sh/disrupted",
     "karpenter.sh/disruption",
     "node.kubernetes.io/out-of-service",
@@ -32,14 +32,14 @@ const REMOVAL: [&str; 7] = [
 #[derive(Clone, Default)]
 pub struct Nodes {
     known: Arc<RwLock<Known>>,
-    /// Minor version of the API server, once it was asked.
+    /// Minor version of the API server, fetched on first use.
     server_minor: Arc<OnceCell<Option<u32>>>,
 }
 
 #[derive(Default)]
 struct Known {
     nodes: BTreeMap<String, Kept>,
-    /// Nodes of a list that is still being read.
+    /// Buffer for a list that is still being read.
     listed: BTreeMap<String, Kept>,
 }
 
@@ -54,8 +54,8 @@ struct Kept {
 }
 
 impl Nodes {
-    /// Applies a watch event, and returns whether anything that matters to members has changed. Most updates
-    /// of a node, such as its heartbeats, do not matter.
+    /// Applies a watch event and returns whether anything relevant changed. Most updates, such as heartbeats, are
+    /// irrelevant.
     pub fn note(&self, event: Event<Node>) -> bool {
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
         match event {
@@ -85,13 +85,12 @@ impl Nodes {
         self.known.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether a node is about to be emptied, as far as anybody has told.
     pub fn is_leaving(&self, node: &str) -> bool {
         self.known().nodes.get(node).is_some_and(|it| it.is_leaving)
     }
 
-    /// Returns the minor version of a node's Kubernetes, like 31. Where nodes cannot be read, the API server's
-    /// version stands for it, which no node exceeds.
+    /// Returns a node's minor version, like 31. If nodes cannot be read, falls back to the API server's version, which
+    /// no node exceeds.
     pub async fn minor(&self, node: &str, client: &Client) -> Option<u32> {
         if let Some(minor) = self.kubelet_minor(node) {
             return Some(minor);
@@ -107,7 +106,7 @@ impl Nodes {
         self.known().nodes.get(node)?.minor
     }
 
-    /// Whether all nodes that are meant for a pod have a zone label. Nodes that are closed for now count as well.
+    /// Whether all eligible nodes have a zone label, including those that are temporarily unschedulable.
     pub fn have_zones(&self, pod: &PodSpec) -> bool {
         let known = self.known();
         let meant = known.nodes.iter().filter(|(name, it)| it.suits(name, pod));
@@ -115,8 +114,8 @@ impl Nodes {
         has_zone.min().unwrap_or(false)
     }
 
-    /// Returns a node that has none of a cluster's pods and would accept one, if two of the pods share a
-    /// node. Only the scheduler knows whether that node has room. `used` holds the node of each pod.
+    /// If two pods share a node, returns an eligible node that has none. Only the scheduler knows whether it has room.
+    /// `used` holds the node of each pod.
     pub fn free(&self, used: &[&str], pod: impl FnOnce() -> PodSpec) -> Option<String> {
         if BTreeSet::from_iter(used).len() == used.len() {
             return None;
@@ -150,7 +149,7 @@ fn minor(version: &str) -> Option<u32> {
     leading_number(version.split('.').nth(1)?)
 }
 
-/// Clouds put a plus sign behind the minor version.
+/// Managed Kubernetes services append a plus sign to the minor version.
 fn leading_number(text: &str) -> Option<u32> {
     let end = text.find(|c: char| !c.is_ascii_digit());
     text[..end.unwrap_or(text.len())].parse().ok()
@@ -163,7 +162,7 @@ impl Kept {
         !self.is_leaving && !self.taints.iter().any(is_closed) && self.suits(name, pod)
     }
 
-    /// Whether the pod may run on the node, apart from what Kubernetes says about the node's state.
+    /// Whether the pod's selectors and tolerations match, ignoring the node's health.
     fn suits(&self, name: &str, pod: &PodSpec) -> bool {
         let tolerations = || pod.tolerations.iter().flatten();
         let is_tolerated = |taint: &Taint| {
@@ -185,7 +184,7 @@ impl Kept {
     fn meets(&self, name: &str, term: &NodeSelectorTerm) -> bool {
         let of_labels = term.match_expressions.iter().flatten();
         let of_labels = of_labels.map(|it| (it, self.labels.get(&it.key).map(String::as_str)));
-        // Kubernetes knows only one field here: the name of the node.
+        // The only supported field is the node's name.
         let of_fields = term.match_fields.iter().flatten();
         let of_fields = of_fields.map(|it| (it, Some(name)));
         let mut all = of_labels.chain(of_fields).peekable();
@@ -238,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_news_when_it_takes_other_pods_than_before() {
+    fn only_scheduling_changes_trigger_a_reconcile() {
         let nodes = Nodes::default();
         assert!(!nodes.note(Event::Init));
         assert!(!nodes.note(Event::InitApply(node("a", json!({})))));
@@ -280,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_have_zones_when_all_that_members_may_use_have_one() {
+    fn zones_are_used_if_every_eligible_node_has_one() {
         let label = |name: &str, zone: Option<&str>, spec: Value| {
             let mut node = node(name, spec);
             let labels = node.metadata.labels.as_mut().unwrap();
@@ -302,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn a_kubelet_says_its_version() {
+    fn the_kubelet_version_is_parsed() {
         for (version, known) in [
             ("v1.31.4", Some(31)),
             ("v1.29.0+k3s1", Some(29)),
@@ -338,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_goes_where_it_tolerates_the_taints() {
+    fn a_free_node_must_have_its_taints_tolerated() {
         let none = json!({"key": "other"});
         let exists = json!({"operator": "Exists"});
         let (no, hardly, dead) = ("NoSchedule", "PreferNoSchedule", "node.kubernetes.io/dead");
@@ -359,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_goes_where_selector_and_affinity_let_it() {
+    fn a_free_node_must_match_selector_and_affinity() {
         let affinity = |term: Value| {
             let terms = json!({"nodeSelectorTerms": [term]});
             let terms = json!({"requiredDuringSchedulingIgnoredDuringExecution": terms});

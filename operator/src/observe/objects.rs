@@ -1,5 +1,4 @@
-//! Reduces Kubernetes objects to what decisions read. Objects that cannot be read are left out, never
-//! guessed.
+//! Converts Kubernetes objects to `world` types. Objects that cannot be parsed are skipped, never guessed at.
 
 use std::collections::BTreeMap;
 
@@ -46,8 +45,7 @@ pub(super) fn life(meta: &ObjectMeta) -> Life {
     }
 }
 
-/// Whether the claim was taken to begin a store with. A copy of the claim has the annotation too, but another
-/// UID.
+/// Whether this PVC was adopted through `spec.recovery.fromClaims`. A copy has the annotation too, but a different UID.
 pub fn is_taken(meta: &ObjectMeta) -> bool {
     let taken = annotation(meta, annotation::TAKEN);
     taken.is_some() && taken == meta.uid.as_deref()
@@ -57,7 +55,7 @@ fn member(meta: &ObjectMeta) -> Option<MemberId> {
     label(meta, label::MEMBER_ID).and_then(MemberId::parse)
 }
 
-/// Compares an object that carries no state with what we would render.
+/// Compares a stateless object with the rendered one.
 pub fn object<K: Resource + Serialize>(
     actual: &K,
     wanted: &K,
@@ -213,8 +211,8 @@ fn start(arguments: &[String]) -> Start {
     }
 }
 
-/// Reads the state of the TaskStoreRestore that a cluster names. Another TaskStoreRestore of the same name
-/// counts as missing, unless it has recorded that it continues with this cluster.
+/// Reads the TaskStoreRestore in `spec.restoredBy`. A recreated one with the same name is treated as missing until it
+/// has recorded this cluster's UID.
 pub fn restore(found: Option<&TaskStoreRestore>, cluster: &TaskStoreCluster) -> Restore {
     let maker = cluster.labels().get(label::RESTORE_UID);
     let uid = cluster.metadata.uid.as_ref();
@@ -305,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn a_budget_whose_selector_was_narrowed_protects_nobody_for_certain() {
+    fn a_pdb_with_a_narrowed_selector_is_not_closed() {
         let mut object = resources::disruption_budget::build(&cluster(), 3, false);
         let closed = budget(&object, &cluster(), false);
         assert_eq!(closed.object.drift, Drift::None);
@@ -322,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn a_budget_evicts_pods_that_are_not_ready_only_where_no_app_and_no_fence_makes_them_so() {
+    fn unready_pods_are_evictable_only_without_apps_and_fences() {
         let policy = |cluster: &TaskStoreCluster| {
             let spec = resources::disruption_budget::build(cluster, 2, false).spec;
             spec.unwrap().unhealthy_pod_eviction_policy.unwrap()
@@ -342,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn a_budget_in_percent_has_drifted_whatever_is_wanted() {
+    fn a_pdb_with_a_percentage_has_drifted() {
         let mut object = resources::disruption_budget::build(&cluster(), 3, false);
         object.spec.as_mut().unwrap().min_available = Some(IntOrString::String("100%".into()));
         let in_percent = budget(&object, &cluster(), false);

@@ -1,4 +1,4 @@
-//! Checks the Secrets that a spec names. They are never listed or watched, so each is read by its name.
+//! Validates the user-provided Secrets in the spec. Secrets are never listed or watched, so each is read by name.
 
 use crds::TaskStoreCluster;
 use k8s_openapi::api::core::v1::Secret;
@@ -11,13 +11,12 @@ use crate::clients::objects::Namespace;
 use crate::resources::secret::{CA_CERTIFICATE, CLIENT_CERTIFICATE, CLIENT_KEY};
 use crate::world::{ClientSecret, Credentials};
 
-/// Members take no shorter token.
+/// Members reject shorter tokens.
 const TOKEN_CHARS_MIN: usize = 32;
 
-/// Says why members cannot use what a Secret holds, if they cannot.
 type Check = fn(&Secret) -> Result<(), String>;
 
-/// Reads and checks these Secrets. A good one is read again only if `is_due`, because the user may have deleted it since.
+/// A valid Secret is re-read only if `is_due`.
 pub async fn look(
     namespace: Namespace<'_>,
     cluster: &TaskStoreCluster,
@@ -49,7 +48,6 @@ pub async fn look(
     Ok(())
 }
 
-/// Checks a Secret with the certificate and the key of the client port.
 pub fn client_certificate(found: &Secret) -> Result<(), String> {
     let (certificate, key) = (entry(found, CLIENT_CERTIFICATE)?, entry(found, CLIENT_KEY)?);
     let expires = certificates::expires(certificate);
@@ -59,16 +57,14 @@ pub fn client_certificate(found: &Secret) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks a Secret with the CAs of client certificates.
 pub fn clients_ca(found: &Secret) -> Result<(), String> {
-    // Reads the bundle as a client does, which is as strict as a member.
+    // The client's parser is as strict as a member's.
     let bundle = String::from_utf8_lossy(entry(found, CA_CERTIFICATE)?);
     let read = client_config(&bundle, None, rustls::ALL_VERSIONS);
     read.map_err(|error| format!("{CA_CERTIFICATE}: {error}"))?;
     Ok(())
 }
 
-/// Checks a Secret with the tokens of callers.
 pub fn tokens(found: &Secret) -> Result<(), String> {
     for (name, token) in found.data.iter().flatten() {
         if String::from_utf8_lossy(&token.0).trim().chars().count() < TOKEN_CHARS_MIN {
@@ -92,7 +88,7 @@ mod tests {
     use k8s_openapi::ByteString;
 
     #[test]
-    fn a_users_secret_needs_certificates_and_a_key_that_can_be_read() {
+    fn tls_secrets_need_a_parsable_certificate_and_key() {
         let now = Timestamp::from_second(1_795_000_000).unwrap();
         let pair = certificates::authority("uid", now).unwrap();
         let (certificate, key) = (pair.certificate_pem.as_str(), pair.key_pem.as_str());

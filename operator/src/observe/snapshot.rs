@@ -43,10 +43,10 @@ pub struct Caches {
     pub nodes: Nodes,
 }
 
-/// Builds the view of one cluster from the caches, with three exceptions that ask the API server. The first
-/// is a cluster without a recorded identity: an incomplete cache must not make an existing cluster look like
-/// a new one. The others are a user's Secret that a pod may be waiting for, and the TaskStoreRestore that a
-/// new cluster begins with. The other fields come from `known`, which holds what this process remembers.
+/// Builds the observed state from the caches and from `known`, which holds what this process remembers.
+///
+/// Three things come from the API server instead: the pods and PVCs of a cluster without a recorded identity, because a
+/// stale cache must not make it look new; user-provided Secrets; and the TaskStoreRestore of a new cluster.
 pub async fn observe(
     client: &Client,
     caches: &Caches,
@@ -88,8 +88,8 @@ pub async fn observe(
     let all_restores = elsewhere.chain([&caches.restores]);
     let all_restores: Vec<_> = all_restores.flat_map(|cache| cache.all()).collect();
     let mut backups = Backups::of(cluster, &caches.backups.of(&own), &all_restores);
-    // Restores in a namespace that cannot be watched are unknown, and may read any backup. So this cluster's
-    // backups are not deleted until the namespace can be watched. Nothing else waits for that.
+    // An unknown restore in a namespace that cannot be watched may be reading any backup, so pruning waits until that
+    // cache has synced.
     backups.is_any_in_use |= !caches.restores_elsewhere.iter().all(Cache::is_filled);
     let service = |wanted: core::Service| {
         let found = caches.services.read(&own, &wanted.name_any())?;
@@ -119,8 +119,8 @@ pub async fn observe(
     })
 }
 
-/// Returns those of the nodes that run a Kubernetes older than 1.32, if the spec has something that needs it. Before
-/// that version a kubelet ignores another image of a sidecar, and leaves many ReadWriteOncePod volumes to root.
+/// Returns the nodes older than Kubernetes 1.32, if that affects this spec. Their kubelets ignore sidecar image
+/// changes, and leave many ReadWriteOncePod volumes owned by root.
 async fn old_nodes(
     client: &Client,
     nodes: &Nodes,
@@ -139,8 +139,7 @@ async fn old_nodes(
     old
 }
 
-/// Reads the TaskStoreRestore that the cluster begins with. Returns none for other clusters, and after the
-/// restore.
+/// Reads the TaskStoreRestore in `spec.restoredBy`, until the restore has finished.
 async fn restore(
     namespace: Namespace<'_>,
     cluster: &TaskStoreCluster,

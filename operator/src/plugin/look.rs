@@ -1,8 +1,6 @@
-//! Builds what the operator's own `observe` would see now, from one round of reads instead of watches and
-//! streams. Some facts exist only in the operator's memory and are missing here: its default image (taken
-//! from the running pods instead), the lifetime of its certificates, bucket orders in flight, and volume
-//! sizes that the API server has refused. Nodes are missing too, because the caller may have no right to read
-//! them.
+//! Builds the operator's `Observed` from one round of reads instead of watches and streams. What exists only in the
+//! operator's memory is missing: its default image (taken from the running pods instead), certificate lifetimes,
+//! running backup requests and rejected PVC expansions. So are nodes, which the caller may not be allowed to read.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -57,7 +55,7 @@ async fn caches(place: &Place) -> Result<Caches> {
         budgets: ours(place).await?,
         backups: all(place).await?,
         restores: all(place).await?,
-        // The caller needs no right to list ConfigMaps and nodes.
+        // Do not require permission to list ConfigMaps and nodes.
         ..Caches::default()
     })
 }
@@ -77,8 +75,7 @@ fn listing<K: Namespaced>() -> String {
     format!("list {}", K::plural(&()))
 }
 
-/// Asks every running member for its status, and keeps the reports that the operator would listen to: the
-/// leader's, and those of members that the leader cannot speak for.
+/// Queries every running member, and keeps only the reports that the operator would watch.
 async fn members(place: &Place, objects: &Observed) -> Result<BTreeMap<MemberId, Member>> {
     let reach = Reach::open(place).await?;
     let running = objects.pods.values();
@@ -103,7 +100,7 @@ async fn members(place: &Place, objects: &Observed) -> Result<BTreeMap<MemberId,
     Ok(all.members)
 }
 
-/// Reads the Secrets, to learn what an operator knows once it has made or checked them.
+/// Rebuilds the operator's in-memory credentials from the Secrets.
 async fn credentials(place: &Place, objects: &Observed) -> Result<Credentials> {
     let mut known = Credentials::default();
     let authority = read(place, &names::ca_secret(place.name())).await?;
@@ -114,14 +111,14 @@ async fn credentials(place: &Place, objects: &Observed) -> Result<Credentials> {
     let cluster = &place.cluster;
     if let Some(cluster_id) = authority.labels().get(label::CLUSTER_ID) {
         let owner = owner(&authority.metadata, uid(cluster));
-        // The operator's own certificate exists only in its memory, so this one never counts as due.
+        // The operator's own certificate exists only in its memory, so treat it as never expiring.
         known.authority = Some(stored.facts(cluster, cluster_id, owner, Timestamp::MAX)?);
     }
     let volumes = objects.volumes.values();
     let pods = objects.pods.values().map(|pod| pod.member);
     let members: BTreeSet<MemberId> = volumes.clone().map(|it| it.member).chain(pods).collect();
     let retired = volumes.filter(|volume| volume.state == VolumeState::Retired);
-    // The certificates of retired members count as deleted, unless one is found below.
+    // Assume that retired members' certificates are deleted, unless one is found below.
     known.withdrawn = retired.map(|volume| volume.member).collect();
     for leaf in members.into_iter().map(Leaf::Member).chain([Leaf::Client]) {
         if let Some(found) = read(place, &leaf.secret(cluster)).await?

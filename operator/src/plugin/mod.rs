@@ -1,5 +1,4 @@
-//! Implements `kubectl taskstore`, which answers questions about one cluster with the rights of the user who
-//! runs it.
+//! `kubectl taskstore`: inspects and operates one cluster with the caller's permissions.
 //!
 //! ```text
 //!  status ──────▶ the cluster's status
@@ -9,10 +8,9 @@
 //!  restart ─────▶ spec.restartedAt
 //! ```
 //!
-//! The members' admin port accepts one client only: the operator. `reach` issues itself the operator's
-//! certificate, in memory, with the key from the cluster's CA Secret. So asking members needs the right to
-//! read that Secret, which gives full control over the store's members, and the right to forward ports of
-//! pods. Only `switchover` and `restart` change anything.
+//! The members' admin port accepts only the operator, so `admin` issues an operator certificate in memory, using the
+//! key in the CA Secret. That needs permission to read the Secret, which gives full control over the members, and to
+//! port-forward. Only `switchover` and `restart` change anything.
 
 pub mod look;
 pub mod plan;

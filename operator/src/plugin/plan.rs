@@ -32,15 +32,13 @@ pub async fn run(place: &Place) -> Result<String> {
 const UNTIL_CORRECTED: &str =
     "The spec is invalid. The last valid spec stays in effect until this is fixed";
 
-/// Returns why the operator refuses the pod of this spec, if it does. Only the operator does the dry run that
-/// finds this out, so its condition is quoted.
+/// Only the operator performs the dry run, so its result is quoted from the condition.
 fn template_refused(cluster: &TaskStoreCluster) -> Option<&str> {
     let (status, kind) = (recorded(cluster), ConditionType::Progressing);
     let said = message(&status.conditions, kind, Reason::InvalidSpec);
     said.filter(|_| status.observed_generation == cluster.metadata.generation)
 }
 
-/// Formats a plan for people.
 pub fn words(cluster: &TaskStoreCluster, plan: &Plan) -> String {
     let mut text = String::new();
     if plan.must_record(cluster) {

@@ -1,5 +1,4 @@
-//! Connects to members' admin ports from outside the Kubernetes network, through a forwarded port and with
-//! the operator's certificate.
+//! Connects to members' admin ports through a port-forward, authenticated as the operator.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,9 +16,8 @@ use super::Place;
 use crate::resources::secret;
 use crate::world::identity;
 
-/// Time limit for a member's status. A healthy member answers at once.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// Lifetime of the certificate, which is thrown away after one command.
+/// The certificate is discarded after one command.
 const LIFE: SignedDuration = SignedDuration::from_hours(1);
 
 /// A client that the members accept as the operator.
@@ -61,7 +59,6 @@ impl<'a> Reach<'a> {
         Ok(admin::connect_over(stream, &pod, &server_name, self.tls.clone()).await?)
     }
 
-    /// Asks each of these members for its status. Returns the status, or why there is none.
     pub async fn ask(
         &self,
         members: impl IntoIterator<Item = MemberId>,

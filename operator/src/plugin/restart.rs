@@ -9,8 +9,7 @@ use serde_json::json;
 
 use super::Place;
 
-/// The owner of the field in `metadata.managedFields`. Flux takes back what an owner has set whose name begins
-/// with `kubectl`.
+/// Flux reverts fields whose manager's name starts with `kubectl`.
 const FIELD_MANAGER: &str = "taskstore-restart";
 
 pub async fn run(place: &Place, now: Timestamp) -> Result<String> {
@@ -27,8 +26,8 @@ pub async fn run(place: &Place, now: Timestamp) -> Result<String> {
     Ok(words(place))
 }
 
-/// Returns now, or the second after the last restart if that was ordered by a clock that is ahead. An earlier
-/// time would restart nobody.
+/// Returns a time later than the last restart, even if that was set by a clock that is ahead. An earlier time would
+/// restart nothing.
 fn next(last: Option<&Time>, now: Timestamp) -> Time {
     let after = last.and_then(|last| last.0.checked_add(SignedDuration::from_secs(1)).ok());
     Time(after.map_or(now, |after| after.max(now)))

@@ -1,5 +1,5 @@
-//! Implements `kubectl taskstore status`: shows the object's status, and how far each member is behind if the
-//! members can be asked.
+//! Implements `kubectl taskstore status`: shows the cluster's status and, if the members are reachable, their
+//! replication lag.
 
 use anyhow::Result;
 use crds::status::{MemberStatus, TaskStoreClusterStatus};
@@ -15,8 +15,7 @@ pub async fn run(place: &Place) -> Result<String> {
     Ok(words(&place.cluster, &place.full_name(), &live))
 }
 
-/// Asks the members for their status, and returns the leader's, which alone knows how far the others are
-/// behind.
+/// Returns the leader's Raft status, which includes the lag of its peers.
 async fn live(place: &Place) -> Result<(MemberId, v1::RaftStatus)> {
     let reach = Reach::open(place).await?;
     let members = recorded(&place.cluster).members.iter();
@@ -31,7 +30,6 @@ async fn live(place: &Place) -> Result<(MemberId, v1::RaftStatus)> {
     Err(silent.unwrap_or_else(|| anyhow::anyhow!("there is no leader")))
 }
 
-/// Formats the object's status, and the leader's answer or why there is none.
 pub fn words(
     cluster: &TaskStoreCluster,
     name: &str,

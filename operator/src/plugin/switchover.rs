@@ -1,5 +1,4 @@
-//! Implements `kubectl taskstore switchover`: asks the leader to hand over, and waits until another member
-//! leads.
+//! Implements `kubectl taskstore switchover`: transfers leadership and waits for the new leader.
 
 use anyhow::{Context as _, Result, bail};
 use crds::MemberId;
@@ -53,7 +52,7 @@ pub async fn run(place: &Place, to: Option<&str>) -> Result<String> {
     ))
 }
 
-/// Finds a member by what people write: the name of its pod, `m3`, or its full id.
+/// Accepts a pod name, a short name like `m3`, or a full ID.
 fn named(members: &[MemberStatus], text: &str) -> Result<MemberId> {
     let is_meant = |member: &&MemberStatus| {
         member.pod == text || short(member.id) == text || member.id.to_string() == text

@@ -1,6 +1,5 @@
-//! Gives a pod access to the place of backups. The Secrets for that are mounted in a folder each, and so is
-//! the volume, if the place is on one. A member starts without the Secrets as well: backups and restores then
-//! fail, and say why.
+//! Gives a pod access to a backup destination by mounting its Secrets and, for a file destination, its PVC. The Secrets
+//! are optional: without them the member starts, and backups and restores fail with a clear error.
 
 use std::collections::BTreeMap;
 
@@ -17,10 +16,10 @@ use super::{label_of, manifest};
 use crate::world::Access;
 
 const CREDENTIALS_DIR: &str = "/credentials";
-/// Folders below `CREDENTIALS_DIR`: one for the credentials, and one for the keys that encrypt backups.
+/// Subdirectories of `CREDENTIALS_DIR`.
 pub const CREDENTIALS: &str = "backup";
 pub const ENCRYPTION_KEYS: &str = "keys";
-/// Azure's Kubernetes service gives the identity of a service account only to pods with this label.
+/// AKS injects workload identity only into pods with this label.
 const AZURE_IDENTITY: &str = "azure.workload.identity/use";
 
 impl Access {
@@ -52,8 +51,7 @@ impl Access {
         }
     }
 
-    /// Whether a pod with this access needs no other access for `wanted`. It may have Azure's identity in
-    /// addition, because the app beside a member can ask for that as well.
+    /// Whether this access covers `wanted`. An extra Azure identity is fine, because the app may have requested it.
     pub fn suffices(&self, wanted: &Access) -> bool {
         let mut needed = self.clone();
         needed.azure_identity &= wanted.azure_identity;
@@ -67,9 +65,8 @@ impl Access {
         labels.into_iter().collect()
     }
 
-    /// Mounts the Secrets and the volume in the first container, and tells it the folder with the Secrets.
-    /// The pod waits for the volume but not for the Secrets: a member that runs can report which Secret is
-    /// missing, and a pod that waits cannot.
+    /// Mounts the Secrets and the PVC in the first container. The Secrets are optional, because a running member can
+    /// report which one is missing and a pending pod cannot.
     pub fn mount(self, spec: &mut PodSpec) {
         if let Some(container) = spec.containers.first_mut()
             && (self.credentials.is_some() || self.encryption_keys.is_some())
@@ -100,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_identity_that_the_app_asks_for_is_in_nobodys_way() {
+    fn an_extra_azure_identity_is_allowed() {
         let of = |azure_identity, credentials: Option<&str>| Access {
             azure_identity,
             credentials: credentials.map(str::to_owned),
@@ -113,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_finds_what_it_needs_and_starts_without_secrets() {
+    fn secrets_are_mounted_as_optional() {
         let bare = PodSpec {
             containers: vec![Container::default()],
             ..PodSpec::default()

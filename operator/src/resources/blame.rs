@@ -1,15 +1,15 @@
-//! Finds the field of the spec that a refusal of the API server is about.
+//! Maps a rejection by the API server to the spec field that caused it.
 
 use crds::TaskStoreCluster;
 use serde_json::Value;
 
-/// Length of the shortest value that counts. Shorter ones, like `1` or `on`, also stand in other sentences.
+/// Shorter values, like `1` or `on`, would match by accident.
 const VALUE_CHARS_MIN: usize = 3;
-/// The pod template is an open object. Its fields are named in the API server's own words.
+/// Not narrowed down further, because the API server's message already names the pod's field.
 const TEMPLATE: &str = "spec.template";
 
-/// Returns the field whose value the refusal repeats. The API server speaks of our objects, like a pod, so it
-/// cannot name the field itself.
+/// Returns the field whose value appears in the message. The API server only knows the rendered object, so it cannot
+/// name the field itself.
 pub fn field(cluster: &TaskStoreCluster, refusal: &str) -> Option<String> {
     let spec = serde_json::to_value(&cluster.spec).ok()?;
     let mut found = Vec::new();
@@ -29,7 +29,7 @@ fn collect(path: &str, value: &Value, refusal: &str, found: &mut Vec<(usize, Str
         Value::String(text) => note(text, found),
         Value::Object(fields) => {
             for (key, value) in fields {
-                // Keys with such signs are the user's, like those of labels.
+                // Keys with these characters are user data, such as label keys.
                 if key.contains(['/', '.', '-', ' ']) {
                     note(key, found);
                 }
@@ -45,13 +45,13 @@ fn collect(path: &str, value: &Value, refusal: &str, found: &mut Vec<(usize, Str
     }
 }
 
-/// Whether the text stands in the sentence by itself, not as a part of a longer name.
+/// Whether the text appears on its own, and not as part of a longer name.
 fn has_word(sentence: &str, word: &str) -> bool {
     let is_part = |char: char| char.is_alphanumeric() || "-_/.".contains(char);
     sentence.match_indices(word).any(|(at, _)| {
         let before = sentence[..at].chars().next_back();
         let mut after = sentence[at + word.len()..].chars();
-        // A dot ends a sentence, or goes on with a name.
+        // A dot either ends the sentence or continues a name.
         let next = after
             .next()
             .filter(|next| *next != '.' || after.next().is_some_and(is_part));
@@ -66,7 +66,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_refusal_is_about_the_field_whose_value_it_repeats() {
+    fn a_rejection_maps_to_the_field_whose_value_it_quotes() {
         let spec = json!({
             "serviceAccountName": "builder",
             "scheduling": {

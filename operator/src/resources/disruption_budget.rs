@@ -1,5 +1,4 @@
-//! Builds the disruption budget of the voters. Its `minAvailable` is a number that the plan computes, never a
-//! percentage.
+//! Builds the voters' PodDisruptionBudget. `minAvailable` is an absolute number from the plan, never a percentage.
 
 use crds::TaskStoreCluster;
 use crds::names::{self, label};

@@ -1,5 +1,5 @@
-//! Builds the pod of a restore drill. It reads the bucket with the members' rights and resources. It belongs
-//! to no Service and no disruption budget, talks to no member and keeps no data.
+//! Builds the pod of a restore test. It has the members' bucket access and resources, but belongs to no Service or PDB,
+//! contacts no member and keeps no data.
 
 use crds::TaskStoreCluster;
 use crds::destination::{Destination, Lineage};
@@ -19,7 +19,7 @@ const SCRATCH: &str = "scratch";
 const SCRATCH_DIR: &str = "/scratch";
 /// The file whose content the kubelet shows as the termination message of a container.
 const REPORT: &str = "/dev/termination-log";
-/// Time limit of a drill: 6 hours. A drill that takes longer is killed, which status reports.
+/// A restore test that takes longer is killed and reported as interrupted.
 const SECONDS_MAX: i64 = 6 * 3600;
 
 pub fn build(
@@ -55,7 +55,7 @@ pub fn build(
     }
 }
 
-/// Renders a member's pod without anything that only a member needs, and with room for what is restored.
+/// Renders a member's pod without ports and probes, and with scratch space for the restored data.
 fn alone(cluster: &TaskStoreCluster, image: &str, arguments: Vec<String>) -> PodSpec {
     let template = template(cluster);
     let containers = template.containers.into_iter().map(|member| Container {
@@ -87,7 +87,7 @@ mod tests {
     use crate::resources::member_selector;
 
     #[test]
-    fn a_drill_is_no_member_and_has_their_rights() {
+    fn the_pod_has_bucket_access_but_is_not_a_member() {
         let from = json!({"url": "s3://bucket", "credentials": {"name": "keys"}});
         let cluster = fixtures::cluster(json!({
             "scheduling": {"spread": "Required"}, "backup": {"destination": from},

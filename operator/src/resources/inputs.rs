@@ -1,11 +1,11 @@
-//! Tells whether a pod was made from the spec as it is now, by a hash of the fields that a pod is rendered from.
+//! Detects outdated pods by hashing the spec fields that a pod is rendered from.
 //!
 //! The rendered pod is not hashed. So a change of the renderer needs nothing here: running pods stay as they
 //! are, and get the new rendering when the user next changes one of these fields.
 //!
-//! A new field of the spec counts by itself. It must be left out when the spec is serialized with the field's default,
-//! or the next operator restarts all members. The test with the golden hashes fails in that case. `RENDERER_REVISION`
-//! rises only if the same fields have to give another hash, and `revisions` must then go on to support the earlier form.
+//! New spec fields are hashed automatically. A new field must not be serialized when it has its default, or an operator
+//! upgrade restarts all members; the golden hash test catches this. Raise `RENDERER_REVISION` only if the same fields
+//! must give a different hash, and keep the old form working in `revisions`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,10 +14,9 @@ use serde_json::{Value, json};
 
 use crate::world::{Access, digest};
 
-/// The revision says how a hash was computed. Each pod records it beside its hash.
+/// Version of the hash algorithm. Each pod records it next to its hash.
 pub const RENDERER_REVISION: u32 = 2;
-/// The fields of the spec that members do without, or that reach them without a new pod, as JSON pointers. A change of
-/// any other field replaces the pods.
+/// JSON pointers of the spec fields that need no new pod. Changing any other field recreates the pods.
 const WITHOUT_A_NEW_POD: &[&str] = &[
     "/access",
     "/backup",
@@ -36,7 +35,7 @@ const WITHOUT_A_NEW_POD: &[&str] = &[
     "/tls/hostNames",
     "/tls/rotate",
 ];
-/// Parts of these that reach members only with a new pod.
+/// Exceptions within those fields.
 const WITH_A_NEW_POD: &[&str] = &[
     "/access/tokensSecretName",
     "/backup/destination/credentials",
@@ -76,12 +75,12 @@ pub(super) fn inputs(spec: &TaskStoreClusterSpec) -> BTreeMap<String, Value> {
         let parts = parts.into_iter().flatten();
         parts.map(move |(name, value)| (format!("{of}/{name}"), value.clone()))
     };
-    // Each part of `tls` counts by itself, also a new one.
+    // Hash the fields of `tls` individually, so that new ones are included.
     let mut inputs: BTreeMap<_, _> = parts("").chain(parts("/tls")).collect();
     inputs.retain(|field, _| !WITHOUT_A_NEW_POD.contains(&field.as_str()));
     let needed = WITH_A_NEW_POD.iter();
     inputs.extend(needed.filter_map(|part| Some(((*part).into(), fields.pointer(part)?.clone()))));
-    // An amount can be written in several ways, which must not change the hash.
+    // Equal quantities have several spellings, which must give the same hash.
     let log_bytes = json!(quantity::units(&spec.storage.log_budget));
     inputs.insert("logBytes".into(), log_bytes);
     let backup = spec.backup.as_ref();
@@ -138,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn the_hash_changes_with_what_a_pod_is_rendered_from_and_with_nothing_else() {
+    fn the_hash_covers_exactly_the_fields_that_need_a_new_pod() {
         let named = |name: &str| json!({"name": name});
         let backup = |url: &str, more: Value| {
             let mut destination = json!({"url": url});

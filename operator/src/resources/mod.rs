@@ -1,7 +1,7 @@
 //! Builds the Kubernetes objects: one pure builder per kind. Names and labels come from `crds`.
 //!
-//! Every member has its own pod and volume. There is no StatefulSet, because its ordinals force the wrong
-//! member out and reuse ids on empty disks.
+//! Every member has its own pod and PVC. There is no StatefulSet, because its ordinals dictate which member is removed
+//! and reuse IDs on empty disks.
 
 pub mod backup;
 pub mod blame;
@@ -48,7 +48,7 @@ pub fn owner(cluster: &TaskStoreCluster) -> OwnerReference {
     }
 }
 
-/// Returns the owner of an object that stays with retained volumes.
+/// Returns the owner of an object that is retained together with the PVCs.
 fn owner_of_data(cluster: &TaskStoreCluster) -> Option<Vec<OwnerReference>> {
     match cluster.spec.storage.when_deleted {
         VolumePolicy::Delete => Some(vec![owner(cluster)]),
@@ -56,7 +56,7 @@ fn owner_of_data(cluster: &TaskStoreCluster) -> Option<Vec<OwnerReference>> {
     }
 }
 
-/// Reads a part of an object that is written as in a manifest. Tests fail on a field that Kubernetes does not know.
+/// Deserializes an inline manifest. Debug builds panic on a field that Kubernetes does not know.
 fn manifest<T: DeserializeOwned + Serialize>(fields: Value) -> T {
     let read = T::deserialize(&fields).expect("our own manifests have the right types");
     debug_assert!(covers(&json!(read), &fields), "an unknown field: {fields}");
@@ -77,9 +77,8 @@ fn texts<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {
     copied.into()
 }
 
-/// Returns the labels of everything that we make for a cluster. `app.kubernetes.io/instance` is not among
-/// them: Argo CD takes all objects with it for its own, and deletes those that no manifest names, like
-/// retained volumes.
+/// Returns the labels of all objects of a cluster. `app.kubernetes.io/instance` is omitted on purpose: Argo CD treats
+/// objects with it as its own and prunes those not in Git, such as retained PVCs.
 pub fn labels(cluster: &TaskStoreCluster) -> BTreeMap<String, String> {
     texts([
         (label::APP_NAME, label::APP_NAME_VALUE),
@@ -122,7 +121,7 @@ pub fn metadata(cluster: &TaskStoreCluster, name: String) -> ObjectMeta {
     }
 }
 
-/// Adds labels and annotations of the user. Those that are already set stay as they are.
+/// Adds the user's labels and annotations without overwriting existing ones.
 pub fn add_metadata(metadata: &mut ObjectMeta, more: &TemplateMetadata) {
     let add = |known: &mut Option<BTreeMap<String, String>>, more: &BTreeMap<String, String>| {
         for (key, value) in more {
@@ -134,7 +133,7 @@ pub fn add_metadata(metadata: &mut ObjectMeta, more: &TemplateMetadata) {
     add(&mut metadata.annotations, &more.annotations);
 }
 
-/// Builds the members' service account. It has no rights, and its token is not mounted.
+/// Builds the members' ServiceAccount. It has no permissions, and its token is not mounted.
 pub fn service_account(cluster: &TaskStoreCluster) -> ServiceAccount {
     ServiceAccount {
         metadata: metadata(cluster, crds::names::service_account(cluster_name(cluster))),
@@ -143,8 +142,7 @@ pub fn service_account(cluster: &TaskStoreCluster) -> ServiceAccount {
     }
 }
 
-/// Whether `actual` has everything that `wanted` sets. Fields that the API server adds by default do not
-/// count.
+/// Whether `actual` has everything that `wanted` sets, ignoring fields that the API server defaults.
 pub fn covers(actual: &Value, wanted: &Value) -> bool {
     match (actual, wanted) {
         (Value::Object(_), Value::Object(wanted)) => wanted

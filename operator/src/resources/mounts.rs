@@ -1,4 +1,4 @@
-//! Volumes of a pod, and where its member finds them.
+//! Pod volumes and mounts.
 
 use k8s_openapi::api::core::v1::{PodSpec, Volume, VolumeMount};
 use serde_json::{Value, json};
@@ -12,19 +12,18 @@ pub fn claimed(name: &str, claim: &str) -> Volume {
     manifest(json!({"name": name, "persistentVolumeClaim": {"claimName": claim}}))
 }
 
-/// Builds a volume that holds the entries of several Secrets side by side.
 pub fn projected(name: &str, secrets: &[Value]) -> Volume {
     let sources = Vec::from_iter(secrets.iter().map(|secret| json!({"secret": secret})));
     manifest(json!({"name": name, "projected": {"defaultMode": SECRET_MODE, "sources": sources}}))
 }
 
-/// Names these entries of a Secret, each with its file. The pod waits for the Secret.
+/// Maps Secret keys to file names. The Secret is required, so the pod waits for it.
 pub fn entries(secret: &str, files: &[(&str, &str)]) -> Value {
     let item = |(key, path): &(&str, &str)| json!({"key": key, "path": path});
     json!({"name": secret, "items": Vec::from_iter(files.iter().map(item))})
 }
 
-/// Adds a volume to the pod, and mounts it in the first container. Only disks can be written to.
+/// Adds a volume and mounts it in the first container: writable for PVCs and emptyDirs, otherwise read-only.
 pub fn mount(spec: &mut PodSpec, volume: Volume, dir: &str) {
     if let Some(container) = spec.containers.first_mut() {
         let is_disk = volume.persistent_volume_claim.is_some() || volume.empty_dir.is_some();

@@ -1,14 +1,13 @@
-//! Keeps members on different nodes, and in different zones.
+//! Spreads members across nodes and zones.
 //!
-//! Many clusters have no zone labels: most local ones, k3s and bare metal. For a pod's spread constraints the
-//! scheduler passes over every node that lacks one of their topology keys. Anti-affinity looks at each key by
-//! itself. So zones are kept apart by anti-affinity, and by a spread constraint only where all nodes have a zone.
+//! Many clusters have no zone labels: most local ones, k3s and bare metal. Topology spread constraints exclude every
+//! node that lacks their key, while anti-affinity does not. So zones use anti-affinity, and a spread constraint only if
+//! all nodes have a zone.
 //!
-//! A new member takes the place of a lost one, whose pod may still be there. So no hard rule keeps the two
-//! apart: otherwise a successor would find no node in a cluster with as many nodes as members. The scheduler
-//! applies the rules of both pods, so each side needs an exception for the other. The soft rules do keep them
-//! apart, because the lost member's node may be dead. If every node has a member, the successor prefers the
-//! node of the lost one.
+//! A lost member's pod may still exist when its replacement is scheduled. No required rule separates the two, or the
+//! replacement would not fit in a cluster with as many nodes as members. The scheduler applies the rules of both pods,
+//! so each needs an exception for the other. Preferred rules do separate them, because the lost member's node may be
+//! dead. If every node has a member, the replacement prefers the lost member's node.
 
 use crds::cluster::Spread;
 use crds::job::Job;
@@ -25,7 +24,7 @@ pub const HOSTNAME: &str = "kubernetes.io/hostname";
 /// The largest weight that Kubernetes accepts.
 const WEIGHT: i32 = 100;
 
-/// The facts about a member's place at the moment when its pod is made.
+/// Scheduling inputs at the time a member's pod is created.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Place {
     /// The member that this one replaces.
@@ -49,7 +48,7 @@ impl Place {
 /// Adds the rules for one member's pod to those of the user.
 pub fn keep_apart(cluster: &TaskStoreCluster, member: MemberId, place: Place, spec: &mut PodSpec) {
     let others = || others(cluster, member, place.replaces);
-    // A preference has no exception: the node of a lost member is often dead, and looks free until it is tainted.
+    // Preferred rules have no exception: a lost member's node is often dead, and looks free until it is tainted.
     let all = || all_members(cluster);
     let is_required = cluster.spec.scheduling.spread == Spread::Required;
     let mut preferred = vec![apart(HOSTNAME, all())];
@@ -63,7 +62,7 @@ pub fn keep_apart(cluster: &TaskStoreCluster, member: MemberId, place: Place, sp
             .then(|| spread(ZONE, "DoNotSchedule", others()))
     } else {
         preferred.extend(place.replaces.map(|_| apart(HOSTNAME, others())));
-        // Sharing a node is worse than sharing a zone, so two rules of the scheduler count against it.
+        // Sharing a node is worse than sharing a zone, so two rules penalize it.
         Some(spread(HOSTNAME, "ScheduleAnyway", all()))
     };
     if let Some(constraint) = constraint {
@@ -82,7 +81,7 @@ fn anti_affinity(spec: &mut PodSpec) -> &mut PodAntiAffinity {
     affinity.pod_anti_affinity.get_or_insert_default()
 }
 
-/// Adds a hard rule of anti-affinity.
+/// Adds a required anti-affinity term.
 pub fn require(spec: &mut PodSpec, term: Value) {
     let known = &mut anti_affinity(spec).required_during_scheduling_ignored_during_execution;
     known.get_or_insert_default().push(manifest(term));
@@ -97,7 +96,7 @@ pub fn spread(key: &str, when: &str, over: Value) -> TopologySpreadConstraint {
         "maxSkew": 1,
         "topologyKey": key,
         "whenUnsatisfiable": when,
-        // Tainted nodes do not count, or a dead node would keep a free place forever and block the other nodes.
+        // Exclude tainted nodes, or a dead node would count as an empty domain forever and block the others.
         "nodeTaintsPolicy": "Honor",
         "labelSelector": over,
     }))
@@ -144,7 +143,7 @@ mod tests {
         (json!(pod.affinity), json!(pod.topology_spread_constraints))
     }
 
-    /// A constraint on a label that a node lacks would rule the node out, or count for nothing.
+    /// A constraint on a label that a node lacks would exclude the node or have no effect.
     #[test]
     fn no_rule_needs_a_zone_label_where_nodes_may_have_none() {
         let others = json!({

@@ -1,11 +1,9 @@
 //! Renders the pod of one member from the spec and the member's identity.
 //!
-//! `template` has the parts that all members share. If the spec has a template, `sidecar` puts the user's containers
-//! around the member.
+//! `template` has the parts that all members share. In sidecar mode, `sidecar` adds the app containers.
 //!
-//! To change what is rendered, change it here: running pods stay as they are, and get the new rendering when the user
-//! next changes a field that pods are made from (`inputs`). Only the pods of the first release have a hash of the
-//! result, so `revisions` undoes the change for them.
+//! Changing the rendering restarts nothing: pods pick it up when the user next changes a hashed field (`spec_hash`).
+//! Pods of revision 1 carry a hash of the rendered result, so `revisions` must undo the change for them.
 
 use crds::cluster::UserIds;
 use crds::names::{
@@ -30,21 +28,20 @@ const TLS_DIR: &str = "/tls";
 const CLIENTS_CA_DIR: &str = "/clients-ca";
 const TOKENS_DIR: &str = "/tokens";
 
-/// The identity of a member, as its pod needs it.
 #[derive(Clone, Debug)]
 pub struct Identity<'a> {
     pub cluster_id: &'a str,
     pub member: MemberId,
-    /// Name of the volume claim.
+    /// Name of the PVC.
     pub volume: &'a str,
     pub volume_uid: &'a str,
-    /// The order of a member that is started to fill its disk.
+    /// Set for `StartMode::Restore`.
     pub restore: Option<&'a RestoreOrder>,
     pub place: Place,
 }
 
 impl Identity<'_> {
-    /// The identity of a member that can never exist, because incarnations begin with 1.
+    /// A placeholder that matches no real member, because incarnations start at 1.
     pub const NOBODY: Identity<'static> = Identity {
         cluster_id: "",
         member: MemberId(0),
@@ -96,7 +93,7 @@ pub fn build(
         app.mark(&mut metadata);
     }
     add_metadata(&mut metadata, &cluster.spec.pod_metadata);
-    // The disruption budget protects the voters, so an autoscaler may evict one. A user may have forbidden it.
+    // The PDB protects the quorum, so an autoscaler may evict a member unless the user says otherwise.
     let annotations = metadata.annotations.get_or_insert_default();
     let safe_to_evict = annotations.entry(annotation::SAFE_TO_EVICT.into());
     safe_to_evict.or_insert(label::TRUE.into());
@@ -107,7 +104,7 @@ pub fn build(
     }
 }
 
-/// Returns what to do if the API server refuses a pod for its user ids, to be appended to its message.
+/// Returns a hint to append if the API server rejects a pod because of its user IDs.
 pub fn advice(cluster: &TaskStoreCluster, refusal: &str) -> &'static str {
     match cluster.spec.user_ids {
         UserIds::Fixed if refusal.contains("security context constraint") => {
@@ -122,7 +119,7 @@ pub fn image<'a>(cluster: &'a TaskStoreCluster, default: &'a str) -> &'a str {
     cluster.spec.image.as_deref().unwrap_or(default)
 }
 
-/// Renders the pod for no member in particular, as an example of every member's pod.
+/// Renders a representative member pod.
 pub fn common(cluster: &TaskStoreCluster) -> PodSpec {
     spec(cluster, &Identity::NOBODY, "", Start::Serve)
 }
@@ -138,7 +135,7 @@ fn spec(cluster: &TaskStoreCluster, identity: &Identity<'_>, image: &str, start:
     spec
 }
 
-/// Renders a member without containers of the user, and without rules for its place.
+/// Renders a member without app containers and placement rules.
 pub(super) fn alone(
     cluster: &TaskStoreCluster,
     identity: &Identity<'_>,
@@ -159,7 +156,7 @@ pub(super) fn alone(
         mount(&mut spec, volume, CLIENTS_CA_DIR);
     }
     if let Some(secret) = tokens_secret(cluster) {
-        // A member starts without the Secret, too.
+        // Optional, so that the member starts without it.
         let tokens = json!({"name": secret, "optional": true});
         mount(&mut spec, projected(TOKENS_VOLUME, &[tokens]), TOKENS_DIR);
     }
@@ -169,7 +166,7 @@ pub(super) fn alone(
     spec
 }
 
-/// Returns the access that a pod needs to the backups that it restores, or to those that it makes.
+/// Returns the bucket access for a restore source, or else for the cluster's own backups.
 fn access(cluster: &TaskStoreCluster, identity: &Identity<'_>, start: Start) -> Option<Access> {
     let restored = identity.restore.map(|order| &order.source.destination);
     let policy = cluster.spec.backup.as_ref();
@@ -217,7 +214,7 @@ fn arguments(cluster: &TaskStoreCluster, identity: &Identity<'_>, start: Start) 
                 let (from, lineage) = (&source.destination, &source.lineage);
                 let order = restore::order(from, lineage, source.backup.as_deref(), upto);
                 arguments.push(format!("--restore={order}"));
-                // The rules follow once the store has a leader. Until then it lets nobody in.
+                // The access rules are sent once there is a leader. Until then the store denies everything.
                 if cluster.spec.access.is_some() {
                     arguments.push("--restore-closed".to_owned());
                 }
@@ -227,8 +224,8 @@ fn arguments(cluster: &TaskStoreCluster, identity: &Identity<'_>, start: Start) 
     arguments
 }
 
-/// Returns the volume with the member's own certificate and that of the client port, side by side in one
-/// directory. The second one may come from a user's Secret.
+/// Projects the member's certificate and the client port's into one directory. The latter may come from a user-provided
+/// Secret.
 fn tls_volume(cluster: &TaskStoreCluster, member: MemberId) -> Volume {
     let name = cluster_name(cluster);
     let own = [CA_CERTIFICATE, PEER_CERTIFICATE, PEER_KEY].map(|key| (key, key));
@@ -242,7 +239,6 @@ fn tls_volume(cluster: &TaskStoreCluster, member: MemberId) -> Volume {
     projected(TLS_VOLUME, &[own, entries(&client, &pair)])
 }
 
-/// Returns the Secret with the tokens of callers, if the spec names one.
 fn tokens_secret(cluster: &TaskStoreCluster) -> Option<&String> {
     cluster.spec.access.as_ref()?.tokens_secret_name.as_ref()
 }
@@ -258,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_has_the_users_labels_and_annotations_beside_its_own() {
+    fn user_labels_and_annotations_are_merged() {
         let asked =
             json!({"labels": {"team": "blue", "tier": "db"}, "annotations": {"note": "pods"}});
         let template = json!({
@@ -284,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_starts_without_the_secret_of_its_callers() {
+    fn the_tokens_secret_is_optional() {
         let access = json!({"access": {"tokensSecretName": "tokens"}});
         let spec = pod(access).spec.unwrap();
         let mut volumes = spec.volumes.iter().flatten();
@@ -308,9 +304,9 @@ mod tests {
         assert_eq!(says(json!({"podMetadata": forbidden})), "false");
     }
 
-    /// The words are those of an API server of OpenShift.
+    /// The message is from an OpenShift API server.
     #[test]
-    fn a_refusal_of_our_user_id_says_what_to_set() {
+    fn a_rejected_user_id_gets_a_hint() {
         let refusal = "pods \"demo-1-1\" is forbidden: unable to validate against any security context constraint: \
                        [provider restricted-v2: .spec.securityContext.fsGroup: Invalid value: [65532]]";
         let mut cluster = fixtures::cluster(json!({}));
@@ -321,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_names_no_user_where_the_namespace_assigns_one() {
+    fn assigned_user_ids_leave_the_user_unset() {
         let ids = |spec: Value| {
             let spec = pod(spec).spec.unwrap();
             let member = member_container(&spec).unwrap().security_context.as_ref();

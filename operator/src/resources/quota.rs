@@ -1,7 +1,7 @@
-//! Finds out whether new pods fit into a quota in place of the running ones.
+//! Checks whether updated pods fit into a ResourceQuota once they replace the running ones.
 //!
-//! The operator may not read quotas, but a refusal tells their numbers. So a dry run asks for the room of all members
-//! in one pod, and what the running pods will give back is taken off the answer.
+//! The operator may not read quotas, but a rejection includes their numbers. So a dry run requests the resources of all
+//! members in one pod, and the usage of the running pods is subtracted from the result.
 
 use crds::quantity::nano;
 use k8s_openapi::api::core::v1::{Container, Pod};
@@ -25,8 +25,8 @@ pub fn times(mut pod: Pod, count: usize) -> Pod {
     pod
 }
 
-/// Whether what a quota has refused is too much even after these pods are gone. The refusal reads like `exceeded quota:
-/// team, requested: requests.memory=9Gi, used: requests.memory=3Gi, limited: requests.memory=4Gi`.
+/// Whether the rejected request exceeds the quota even after these pods are gone. The message looks like `exceeded
+/// quota: team, requested: requests.memory=9Gi, used: requests.memory=3Gi, limited: requests.memory=4Gi`.
 pub fn is_too_much(refusal: &str, replaced: &[Pod]) -> bool {
     let amounts = |title: &str| {
         let mut parts = refusal.split(", ");
@@ -55,7 +55,7 @@ fn taken(pod: &Pod, resource: &str) -> i128 {
         };
         nano(&amounts.as_ref()?.get(name)?.0)
     };
-    // An init container that ends runs before the others, so only the larger need counts.
+    // Regular init containers run before the others, so the larger of the two applies.
     let together = running(pod).filter_map(of).sum();
     init(pod).filter_map(of).fold(together, i128::max)
 }
@@ -79,7 +79,7 @@ mod tests {
     use crate::fixtures::{cluster, pod};
 
     #[test]
-    fn a_refusal_counts_only_for_what_the_running_pods_do_not_give_back() {
+    fn the_usage_of_replaced_pods_is_subtracted() {
         let resources = json!({"requests": {"cpu": "500m"}, "limits": {"memory": "1Gi"}});
         let app =
             json!({"name": "app", "image": "app:1", "resources": {"requests": {"cpu": "100m"}}});

@@ -1,5 +1,4 @@
-//! Renders the order that tells a member or a drill what to restore from a bucket. `taskstore` reads it as
-//! its `Order`.
+//! Renders the JSON argument that tells a member or a restore test what to restore.
 
 use crds::destination::{Destination, Lineage};
 use crds::restore::RestoreUpto;
@@ -7,7 +6,7 @@ use serde_json::json;
 
 use super::backup::{CREDENTIALS, ENCRYPTION_KEYS};
 
-/// Returns the order as JSON. It names the folders of the credentials and keys, but holds no secret.
+/// Refers to credentials and keys by directory, so it contains no secrets.
 pub fn order(
     from: &Destination,
     lineage: &Lineage,
@@ -44,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_order_names_the_bucket_and_no_secret_is_in_it() {
+    fn the_argument_names_the_bucket_and_contains_no_secret() {
         let lineage = Lineage {
             cluster_id: "lost".into(),
             incarnation: 4,

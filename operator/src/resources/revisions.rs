@@ -1,8 +1,7 @@
-//! Returns the hash that a pod of a spec has, for each revision of the renderer.
+//! Computes the expected pod hash for each renderer revision.
 //!
-//! Pods of revision 1 have a hash of the rendered pod. So it is rendered again as the first renderer did: like today,
-//! except for what has changed since, which is undone here. The test has hashes of the first release. This can be deleted
-//! once no supported upgrade begins with pods of revision 1.
+//! Revision 1 hashed the rendered pod, so this reproduces that rendering by undoing every later change. It can be
+//! deleted once no supported upgrade starts from revision 1.
 
 use crds::TaskStoreCluster;
 use crds::cluster::Spread;
@@ -16,7 +15,7 @@ use super::pod::{self, Identity};
 use super::sidecar;
 use crate::world::{Start, cluster_name};
 
-/// The parts of a spec that the first renderer knew. Its pods are outdated once the spec has any other.
+/// The spec fields that revision 1 knew. Setting any other outdates its pods.
 const KNOWN_TO_THE_FIRST: &[&str] = &[
     "/backup/destination/credentials",
     "/backup/destination/encryptionKeys",
@@ -33,8 +32,7 @@ const KNOWN_TO_THE_FIRST: &[&str] = &[
     "logBytes",
 ];
 
-/// Returns the hash that a pod of this spec has if its hash is of the given revision. It does not depend on
-/// the member. Returns none for the revision of a newer operator.
+/// The hash is the same for all members. Returns `None` for the revision of a newer operator.
 pub fn template_hash(cluster: &TaskStoreCluster, revision: u32) -> Option<String> {
     let fields = inputs::inputs(&cluster.spec);
     let is_known = |field: &String| KNOWN_TO_THE_FIRST.contains(&field.as_str());
@@ -58,7 +56,7 @@ fn of_the_first(cluster: &TaskStoreCluster) -> String {
         None => serde_json::to_vec(&sorted(&alone)),
         Some((template, app)) => {
             let mut pod = app.around(cluster, alone);
-            // Images that can change in a running pod did not count.
+            // Images that can change in place were not hashed.
             let init = pod.init_containers.iter_mut().flatten();
             let sidecars = init.filter(|container| sidecar::is_sidecar(container));
             for container in sidecars.chain(&mut pod.containers) {
@@ -74,7 +72,7 @@ fn of_the_first(cluster: &TaskStoreCluster) -> String {
     blake3::hash(&rendered).to_hex()[..16].to_owned()
 }
 
-/// The first renderer spread members over zones whether nodes had any or not, and made no exception for a successor.
+/// Revision 1 always spread over zones, and made no exception for a replacement.
 fn keep_apart(cluster: &TaskStoreCluster, spec: &mut PodSpec) {
     let is_required = cluster.spec.scheduling.spread == Spread::Required;
     let unsatisfiable = match is_required {
@@ -179,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_field_that_the_first_renderer_did_not_know_outdates_its_pods() {
+    fn a_field_unknown_to_revision_1_outdates_its_pods() {
         let assigned = cluster(json!({"userIds": "Assigned"}));
         let today = template_hash(&assigned, RENDERER_REVISION);
         assert_eq!(template_hash(&assigned, 1), today);

@@ -26,8 +26,7 @@ pub const CLIENT_KEY: &str = "tls.key";
 /// The entry with the last accepted spec, as JSON.
 pub const SPEC: &str = "spec.json";
 
-/// Builds the Secret with the CAs. It stays with retained volumes, so that a cluster that is created again
-/// takes over both.
+/// Builds the CA Secret. It is retained together with the PVCs, so that a recreated cluster adopts both.
 pub fn authority(cluster: &TaskStoreCluster, cluster_id: &str, known: &Authorities) -> Secret {
     let signer = of(AUTHORITY, &known.signer);
     let entries = match &known.other {
@@ -36,7 +35,7 @@ pub fn authority(cluster: &TaskStoreCluster, cluster_id: &str, known: &Authoriti
         Some(Other::Previous(certificate_pem)) => {
             [&signer[..], &[(PREVIOUS_CERTIFICATE, certificate_pem)]].concat()
         }
-        // `ca.key` is left out, so that an earlier version of the operator does not take this for a CA that can sign.
+        // Omit `ca.key`, so that an older operator does not mistake this for a CA that can sign.
         Some(Other::Lost(certificates_pem)) => {
             let lost = [(CA_CERTIFICATE, certificates_pem.as_str())];
             [&lost[..], &of(NEXT, &known.signer)].concat()
@@ -67,12 +66,12 @@ pub fn authorities(found: &Secret) -> Option<Authorities> {
     })
 }
 
-/// A certificate that the cluster's CA signs. It lies in a Secret of its own.
+/// A certificate signed by the cluster's CA. Each has its own Secret.
 #[derive(Clone, Copy, Debug)]
 pub enum Leaf {
-    /// The certificate that the named member shows to its peers and to the operator.
+    /// Presented to peers and to the operator.
     Member(MemberId),
-    /// The certificate that all members show on the client port.
+    /// Presented by all members on the client port.
     Client,
 }
 
@@ -100,7 +99,6 @@ impl Leaf {
         Some((pair, expires))
     }
 
-    /// Notes that the Secret holds this certificate.
     pub fn note(self, known: &mut Credentials, pair: &Pair, expires: Timestamp) {
         match self {
             Self::Client => {
@@ -114,7 +112,7 @@ impl Leaf {
         }
     }
 
-    /// Builds the Secret: the certificate with its key, beside all CAs that are trusted now.
+    /// Builds the Secret with the certificate, its key and the current CA bundle.
     pub fn build(self, cluster: &TaskStoreCluster, ca_pem: &str, pair: &Pair) -> Secret {
         let kind = match self {
             Self::Member(_) => "Opaque",
@@ -140,7 +138,7 @@ pub fn ca_config_map(cluster: &TaskStoreCluster, ca_pem: &str) -> ConfigMap {
     }
 }
 
-/// Builds the Secret with the spec of this cluster.
+/// Builds the Secret that stores the last accepted spec.
 pub fn accepted_spec(cluster: &TaskStoreCluster) -> Secret {
     let name = names::spec_secret(cluster_name(cluster));
     let spec = serde_json::to_string(&cluster.spec).expect("a spec is always valid JSON");

@@ -1,5 +1,5 @@
-//! Builds the headless Service that gives every member its name, and the Service that clients use. Others, like
-//! load balancers, write to Services as well, so only what the spec asks for is set and taken back.
+//! Builds the headless Service that gives members their DNS names, and the client Service. Other controllers write to
+//! Services too, so only fields from the spec are set and removed.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::{add_metadata, annotation_of, member_selector, metadata};
 use crate::world::cluster_name;
 
-/// The ports of a member that Services show. Clients get only the first.
+/// The client Service exposes only the first.
 const PORTS: [(&str, u16); 3] = [
     ("client", CLIENT_PORT),
     ("admin", ADMIN_PORT),
@@ -93,7 +93,7 @@ fn recorded(metadata: &ObjectMeta) -> Keys {
     serde_json::from_str(keys).unwrap_or_default()
 }
 
-/// Whether a Service has the labels and annotations that the spec asks for, and none that the spec had earlier.
+/// Whether a Service has the labels and annotations in the spec, and none that were removed from it.
 pub fn is_described(found: &ObjectMeta, wanted: &ObjectMeta) -> bool {
     let has = |found: &Option<Texts>, wanted: &Option<Texts>| {
         let mut wanted = wanted.iter().flatten();
@@ -104,7 +104,7 @@ pub fn is_described(found: &ObjectMeta, wanted: &ObjectMeta) -> bool {
         && has(&found.annotations, &wanted.annotations)
 }
 
-/// Returns the merge patch that makes a Service what the spec asks for. Labels and annotations of others stay.
+/// Returns the merge patch that makes a Service match the spec, preserving labels and annotations set by others.
 pub fn repair(found: &ObjectMeta, wanted: &Service) -> Value {
     let [labels, annotations] = recorded(found);
     let change = |earlier: Vec<String>, wanted: &Option<Texts>| -> BTreeMap<String, Value> {

@@ -1,23 +1,21 @@
-//! Renders the pods of a cluster with a template: the user's containers, with the member as a sidecar.
+//! Sidecar mode: renders pods from `spec.template`, with the member next to the app containers.
 //!
 //! The member is a native sidecar, the first of the init containers. It starts before all containers of the
 //! user and restarts by itself, and nothing that happens to the app's containers affects it.
 //!
-//! When such a pod is deleted, the kubelet ends the app's containers first and then the sidecars, the first
-//! one last. Until the app has ended, the member serves it as before, so that the app can settle the tasks
-//! that it holds. Only the leadership moves away at once: the operator transfers it (`jobs/care`), or
-//! SIGTERM does if no operator has. So nothing acknowledged is lost, and no preStop hook is needed.
+//! On deletion, the kubelet stops the app containers first and the sidecars in reverse order. The member keeps serving
+//! until the app has exited, so the app can settle its tasks. Only leadership moves at once: the operator transfers it
+//! (`plan/maintenance`), with SIGTERM as the fallback. No preStop hook is needed.
 //!
-//! All containers share one grace period, so the member gets `MEMBER_GRACE_SECONDS` on top of the app's. An
-//! app that overruns its own time uses up the member's, but the kubelet leaves the member at least 2 s. That
-//! is enough to hand over; if it were not, the cost would be an election, and no data.
+//! All containers share one grace period, so `MEMBER_GRACE_SECONDS` is added to the app's. An app that overruns eats
+//! into it, but the kubelet leaves the member at least 2 s. That is enough to transfer leadership; otherwise the cost
+//! is an election, not data.
 //!
 //! The Service for clients sends requests only to Ready pods, and a pod is Ready only if the app's containers
 //! are. So a member whose app is down gets no clients from outside its pod.
 //!
-//! A pod is Pending until each of the app's containers has started once, and Kubernetes evicts Pending pods
-//! without asking the disruption budget. So drains can take a quorum while the apps of most members have
-//! never started.
+//! A pod is Pending until each app container has started once, and Kubernetes evicts Pending pods regardless of the
+//! PDB. So a drain can break the quorum while the apps of most members have never started.
 
 use std::collections::BTreeMap;
 
@@ -37,13 +35,13 @@ use crate::world::{audiences, cluster_name};
 
 /// Grace period of an app whose template sets none.
 const APP_GRACE_SECONDS: i64 = 30;
-/// Time for the member, on top of the app's grace period. After SIGTERM the member serves for the same delay
-/// as alone in a pod, then hands over leadership and ends within 10 s. The delay is needed here as well: the
-/// app may end at once, while the Service still sends clients from outside the pod.
+/// Added to the app's grace period. After SIGTERM the member keeps serving for the usual shutdown delay, then transfers
+/// leadership and exits within 10 s. The delay is needed here too: the app may exit at once while the Service still
+/// routes clients to the pod.
 const MEMBER_GRACE_SECONDS: i64 = 15;
 const ALWAYS: &str = "Always";
 const CA_DIR: &str = "/var/run/taskstore";
-/// Environment variables with the host:port of the local member. Our own command line reads the second one.
+/// Environment variables with the host:port of the local member. The CLI reads the second one.
 const ADDRESS_VARIABLES: [&str; 2] = ["TASKSTORE_ADDRESS", "TASKSTORE_ENDPOINTS"];
 const CA_FILE_VARIABLE: &str = "TASKSTORE_CA_FILE";
 /// Where our clients look for a token.
@@ -57,8 +55,7 @@ pub struct App<'a> {
 }
 
 impl<'a> App<'a> {
-    /// Returns the template, or none if members run alone. `crds::validate` has already refused a template
-    /// that is not a pod's.
+    /// Returns `None` outside sidecar mode. `crds::validate` has already rejected malformed templates.
     pub fn of(cluster: &'a TaskStoreCluster) -> Option<Self> {
         let template = cluster.spec.template.as_ref()?;
         Some(Self {
@@ -71,8 +68,8 @@ impl<'a> App<'a> {
         self.spec.service_account_name
     }
 
-    /// Returns the images that can be changed in place, by container. Init containers that end are left out:
-    /// they have already run, so another image needs another pod.
+    /// Returns the images that can change in place, by container. Regular init containers have already run, so changing
+    /// their image needs a new pod.
     pub fn images(&self) -> BTreeMap<String, String> {
         let sidecars = self.spec.init_containers.iter().flatten();
         let running = sidecars
@@ -97,7 +94,7 @@ impl<'a> App<'a> {
         annotations.insert(annotation::APP_IMAGES.into(), named(&self.images()));
     }
 
-    /// Adds the app's containers to the pod of a member that would otherwise run alone.
+    /// Merges the app's pod spec with that of a standalone member.
     pub fn around(self, cluster: &TaskStoreCluster, alone: PodSpec) -> PodSpec {
         let app = self.spec;
         let wiring = Wiring::of(cluster);
@@ -140,8 +137,7 @@ impl<'a> App<'a> {
         }
     }
 
-    /// Renders the pod of a member that does not serve. It may run on the same nodes as the app's pods, but
-    /// has none of the app's containers.
+    /// Renders the pod of a member that does not serve: with the app's scheduling settings, but without its containers.
     pub fn around_nothing(self, cluster: &TaskStoreCluster, alone: PodSpec) -> PodSpec {
         let grace = alone.termination_grace_period_seconds;
         let whole = self.around(cluster, alone);
@@ -215,7 +211,7 @@ struct Wiring {
     /// Whether the volume has the cluster's own CA. If the certificate comes from a user's Secret, the user has to
     /// distribute the CA.
     has_ca: bool,
-    /// Whether the volume has a token, which a store with rules of access asks for.
+    /// Whether the volume has a projected token for authorization.
     has_token: bool,
     volume: Option<Volume>,
 }

@@ -1,4 +1,4 @@
-//! Renders the parts of a pod that are the same for every member, and that the pods of restore drills have, too.
+//! Renders the parts of a pod that all members and restore tests share.
 //!
 //! The pod meets the `restricted` pod security standard, with a read-only root. It tolerates lost nodes without limit,
 //! because Raft decides whether a member is alive, not a taint.
@@ -12,8 +12,7 @@ use serde_json::{Value, json};
 use super::{manifest, sidecar};
 use crate::world::cluster_name;
 
-/// The user id that TaskStore runs as. Any id but root's would do; this is the usual one for containers
-/// without root.
+/// The conventional non-root user ID. Any ID but 0 would work.
 pub const RUN_AS: i64 = 65_532;
 /// How long a member keeps serving after SIGTERM, because the Service still sends clients to it. kube-proxy
 /// learns at once that a pod is deleted. A pod that stays and only gets another image leaves the Service
@@ -21,13 +20,12 @@ pub const RUN_AS: i64 = 65_532;
 /// for further changes, and one more second is for the delays in between.
 pub const SHUTDOWN_DELAY_MS: u64 = 5_000;
 const READINESS_FAILURES: i32 = 3;
-/// Number of startup probes, one per second, that may fail before a member is restarted. A member that
-/// replays a long log answers them.
+/// At one probe per second. A member that is replaying a long log still passes them.
 const STARTUP_PROBES_MAX: i32 = 120;
 const LIVENESS_PERIOD_SECONDS: i32 = 5;
 const LIVENESS_FAILURES: i32 = 6;
-/// Grace period of the pod. After SIGTERM a member serves for `SHUTDOWN_DELAY_MS`, then hands over leadership
-/// and ends within 10 s. The rest is for a slow disk.
+/// After SIGTERM a member serves for `SHUTDOWN_DELAY_MS`, then transfers leadership and exits within 10 s. The rest is
+/// margin for a slow disk.
 const GRACE_SECONDS: i64 = 30;
 
 pub fn template(cluster: &TaskStoreCluster) -> PodSpec {
@@ -103,7 +101,7 @@ fn probe(path: &str, period_seconds: i32, failures: i32) -> Value {
     })
 }
 
-/// The API server keeps no empty list or map.
+/// The API server drops empty lists and maps.
 fn unless_empty<T: Default + PartialEq>(items: &T) -> Option<&T> {
     (*items != T::default()).then_some(items)
 }

@@ -1,4 +1,4 @@
-//! Builds the claim for the one volume that a member has for life.
+//! Builds a member's PVC.
 
 use crds::names::{self, annotation};
 use crds::{MemberId, TaskStoreCluster, quantity};
@@ -9,7 +9,7 @@ use serde_json::json;
 use super::{manifest, member_labels, metadata, owner_of_data, texts};
 use crate::world::cluster_name;
 
-/// Returns the value of [`annotation::STORAGE`]: what a claim cannot change later.
+/// Returns the value of [`annotation::STORAGE`].
 pub fn asked(cluster: &TaskStoreCluster) -> String {
     let storage = &cluster.spec.storage;
     let class = storage.class_name.as_deref().unwrap_or_default();
@@ -17,8 +17,7 @@ pub fn asked(cluster: &TaskStoreCluster) -> String {
     format!("{class} {} {log_bytes}", storage.access_mode.as_str())
 }
 
-/// Builds the claim. Its labels hold the member's identity from the start, so that it can be found without
-/// any status.
+/// The labels carry the member's identity from the start, so the PVC can be adopted without any status.
 pub fn build(
     cluster: &TaskStoreCluster,
     cluster_id: &str,

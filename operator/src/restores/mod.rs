@@ -1,6 +1,5 @@
-//! Handles TaskStoreRestores: creates the cluster that each one asks for, and reports its progress. A restore
-//! in place is carried out and reported by the cluster's own passes (`jobs/restore/in_place`); this module only
-//! resolves its source.
+//! The TaskStoreRestore controller: creates the requested cluster and reports its progress. For an in-place restore it
+//! only resolves the source; the cluster's own reconcile does the rest (`plan/restore/in_place`).
 //!
 //! ```text
 //!  TaskStoreRestore ───────────┐
@@ -8,7 +7,7 @@
 //!  leadership gained ────────▶ │
 //! ```
 //!
-//! A TaskStoreRestore does not own the cluster that it made: deleting the one does not delete the other.
+//! A TaskStoreRestore does not own the cluster that it creates, so deleting one does not delete the other.
 
 pub mod next;
 
@@ -90,7 +89,7 @@ pub async fn reconcile(restore: Arc<TaskStoreRestore>, ctx: Arc<Context>) -> Res
     if next.makes_cluster {
         match make_cluster(namespace, &restore).await? {
             None => {}
-            // A user can change a quota, a policy or a right, so the creation is tried again.
+            // A quota, policy or permission can be changed, so keep retrying.
             Some(refusal) if refusal.is_forbidden() => {
                 next.status.message = Some(shortened(refusal.message))
             }
@@ -120,7 +119,7 @@ pub async fn reconcile(restore: Arc<TaskStoreRestore>, ctx: Arc<Context>) -> Res
     })
 }
 
-/// Creates the cluster. Returns the API server's refusal, if there is one.
+/// Returns the API server's rejection, if any.
 async fn make_cluster(place: Namespace<'_>, restore: &TaskStoreRestore) -> Result<Option<Status>> {
     let kind = ApiResource::erase::<TaskStoreCluster>(&());
     let (namespace, wanted) = (place.name, &restore.spec.cluster);
@@ -130,7 +129,7 @@ async fn make_cluster(place: Namespace<'_>, restore: &TaskStoreRestore) -> Resul
     let uid = restore.uid().unwrap_or_default();
     cluster.labels_mut().insert(label::RESTORE_UID.into(), uid);
     cluster.data = json!({ "spec": spec });
-    // A restore from a stale cache could create a cluster again that was already deleted.
+    // A stale cache could otherwise recreate a cluster that was already deleted.
     place.recheck("recheck restore", restore).await?;
     let clusters: Api<DynamicObject> = Api::namespaced_with(place.client.clone(), namespace, &kind);
     match clusters.create(&PostParams::default(), &cluster).await {
@@ -138,7 +137,7 @@ async fn make_cluster(place: Namespace<'_>, restore: &TaskStoreRestore) -> Resul
             info!(namespace, cluster = wanted.name, restore = %restore.name_any(), "cluster created");
             Ok(None)
         }
-        // The next pass checks whether this restore made the existing cluster.
+        // The next reconcile checks whether this restore created it.
         Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(None),
         Err(kube::Error::Api(status)) if is_refusal(&status) => Ok(Some(*status)),
         Err(error) => Err(kubernetes("create cluster")(error)),

@@ -1,15 +1,14 @@
-//! Computes the next status and the next step of a TaskStoreRestore from what was found. Pure.
+//! Computes the next status and step of a TaskStoreRestore, as a pure function.
 //!
 //! ```text
 //! Pending ─▶ source recorded ─▶ cluster created ─▶ Restoring ─▶ Starting ─▶ Completed
 //!    └──────────────┴─────────────────┴───────────────┴────────────┴──────▶ Failed
 //! ```
 //!
-//! A restore in place creates nothing. Once the source is recorded, the cluster's own passes do the rest and
-//! report the progress.
+//! An in-place restore creates nothing. Once its source is recorded, the cluster's reconcile takes over.
 //!
-//! The source is recorded before the cluster is created, and the cluster's UID before any progress, so that
-//! another operator can continue after every step. The new cluster restores its data in its own passes.
+//! The source is recorded before the cluster is created, and the cluster's UID before any progress, so that another
+//! operator can resume after any step.
 
 use crds::backup::BackupPhase;
 use crds::conditions::{get, is_true, shortened};
@@ -27,12 +26,10 @@ use kube::ResourceExt;
 
 use crate::world::recorded;
 
-/// The objects that exist now.
+/// The objects that the restore's spec refers to, if they exist.
 #[derive(Clone, Debug, Default)]
 pub struct Found {
-    /// The cluster with the name that the spec gives.
     pub cluster: Option<TaskStoreCluster>,
-    /// The backup that the spec names, if it names one.
     pub backup: Option<TaskStoreBackup>,
 }
 
@@ -82,7 +79,7 @@ fn advance(restore: &TaskStoreRestore, found: &Found, now: Timestamp, next: &mut
         (_, Some(_), _) => {
             return Err("the cluster was deleted before the restore completed".into());
         }
-        // An earlier TaskStoreRestore of the same name has done the work. Nothing records when it was complete.
+        // An earlier TaskStoreRestore with this name did the work. Its completion time was not recorded.
         (_, None, Some(it)) if !is_made_by(restore, it) && restored(it).is_some() => {
             next.status.cluster_uid = it.uid();
             follow(it, now, &mut next.status)?;
@@ -115,8 +112,8 @@ fn in_place(restore: &TaskStoreRestore, found: &Found, next: &mut Next) -> Outco
     }
     // No watch reports the deletion of this cluster, so it is polled.
     next.looks_again = true;
-    // The passes of a cluster that is not observed do not update this restore, so the reason for the wait is reported
-    // here. With a refused spec they go on if an earlier spec was kept, and then Quorate tells of the members.
+    // A paused or invalid cluster does not update this restore, so report the wait here. An invalid cluster with an
+    // accepted spec to fall back on is still reconciled, which shows in its Quorate condition.
     let is_refused = |kind| {
         let said = get(&recorded(cluster).conditions, kind);
         said.map(|said| said.reason == Reason::InvalidSpec.as_str())
@@ -132,14 +129,13 @@ fn in_place(restore: &TaskStoreRestore, found: &Found, next: &mut Next) -> Outco
     Ok(())
 }
 
-/// Whether this restore made the cluster. The UID tells it from another restore of the same name.
+/// Compares UIDs, to distinguish this restore from an earlier one with the same name.
 fn is_made_by(restore: &TaskStoreRestore, cluster: &TaskStoreCluster) -> bool {
     let maker = cluster.labels().get(label::RESTORE_UID);
     maker.is_some() && maker == restore.metadata.uid.as_ref()
 }
 
-/// Whether an earlier TaskStoreRestore of this name made the cluster, for the same data as far as that is
-/// known.
+/// Whether an earlier TaskStoreRestore with this name created the cluster, for the same data as far as is known.
 fn was_asked_for(restore: &TaskStoreRestore, cluster: &TaskStoreCluster) -> bool {
     cluster.labels().contains_key(label::RESTORE_UID)
         && cluster.spec.restored_by == restore.metadata.name
@@ -210,7 +206,7 @@ fn follow(
     Ok(())
 }
 
-/// Marks the restore as failed. This is final: another try needs a new TaskStoreRestore.
+/// Failure is final: retrying needs a new TaskStoreRestore.
 pub fn fail(status: &mut TaskStoreRestoreStatus, now: Timestamp, words: String) {
     status.phase = RestorePhase::Failed;
     status.message = Some(shortened(words));

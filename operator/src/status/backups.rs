@@ -16,7 +16,7 @@ use crate::world::{Observed, recorded};
 pub fn next(cluster: &TaskStoreCluster, observed: &Observed, plan: &Plan) -> Option<BackupStatus> {
     let progress = plan.backup();
     let Some(policy) = &cluster.spec.backup else {
-        // A member still ships the log. It stays recorded until it has been told to stop.
+        // The shipper stays in status until it has been stopped.
         let shipper = progress.shipper?;
         return Some(BackupStatus {
             shipper: Some(shipper),
@@ -27,7 +27,7 @@ pub fn next(cluster: &TaskStoreCluster, observed: &Observed, plan: &Plan) -> Opt
     // Gaps are kept when the destination changes. The first backup at the new destination is newer than all
     // of them, which removes them.
     let known = old.as_ref().map_or(Vec::new(), |old| old.gaps.clone());
-    // Facts about another destination do not count.
+    // Drop what was recorded for another destination.
     let accepted = progress.accepted.as_ref();
     let old = old.filter(|old| accepted.is_none() || old.accepted.as_ref() == accepted);
     let old = old.unwrap_or_default();
@@ -36,12 +36,12 @@ pub fn next(cluster: &TaskStoreCluster, observed: &Observed, plan: &Plan) -> Opt
     let here = scope.iter().flat_map(|scope| scope.here(observed));
     let completed: Vec<_> = here.map(|backup| &backup.status).collect();
     let taken = completed.iter().filter_map(|one| one.taken_at.clone());
-    // A log that is still shipped to another destination does not count.
+    // Ignore shipping to a previous destination.
     let shipping = observed.backups.orders.shipping.as_ref();
     let shipping = shipping.filter(|order| accepted.is_none_or(|here| order.is_to(here)));
     let shipping = shipping.and_then(Order::news);
     let shipped = shipping.and_then(|news| news.to).map(Time);
-    // Log shipping makes a backup by itself if there is no TaskStoreBackup, and the log begins behind that one.
+    // Without a TaskStoreBackup, log shipping writes its own base backup, and the log starts there.
     let shipped_from = shipping.and_then(|news| news.from).map(Time);
     let recoverable_from = taken.clone().min();
     let recoverable_from = recoverable_from.or(old.recoverable_from).or(shipped_from);
@@ -66,10 +66,9 @@ pub fn next(cluster: &TaskStoreCluster, observed: &Observed, plan: &Plan) -> Opt
     })
 }
 
-/// Returns the time between the newest backup and the one before it, unless a known gap covers a part of it.
-/// This is for a drill that found no log from the one to the other although the log is shipped and nobody has
-/// reported a gap. Then an object is missing in the bucket, or the member that shipped the log ended before
-/// it could report the gap.
+/// Returns the period between the two newest backups, unless a known gap overlaps it. This is for a restore test that
+/// found the log between them incomplete although no gap was reported: an object is missing from the bucket, or the
+/// shipper died before it could report the gap.
 fn untold_gap(
     newest: &TaskStoreBackupStatus,
     completed: &[&TaskStoreBackupStatus],

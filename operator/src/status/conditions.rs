@@ -1,5 +1,4 @@
-//! Computes the conditions, which people and `kubectl wait` read. Every wait of the plan is reported in one
-//! of them.
+//! Computes the status conditions. Every wait in the plan is reported in one of them.
 
 use crds::conditions::{Course, State, is_true, remove, set, set_course};
 use crds::job::{Fields, Job};
@@ -30,7 +29,7 @@ pub fn set_all(status: &mut TaskStoreClusterStatus, view: &View<'_>) {
         (ConditionType::TLSReady, tls(view, status)),
         (ConditionType::Paused, paused(cluster)),
     ];
-    // The next conditions depend on the spec. Each stays as it was while the plan says nothing about it.
+    // These conditions exist only for some specs, and stay unchanged while the plan has nothing to report.
     let mut of_some = Vec::new();
     if let Some(policy) = &cluster.spec.backup {
         let gaps = gaps::words(status.backup.as_ref().map_or(&[], |known| &known.gaps));
@@ -60,13 +59,13 @@ pub fn set_all(status: &mut TaskStoreClusterStatus, view: &View<'_>) {
         told.extend(unseen.clone().or(said).map(|said| (kind, said)));
     }
     if cluster.spec.paused {
-        // A paused cluster is not observed, so what is true now may soon be wrong.
+        // A paused cluster is not observed, so its conditions would go stale.
         let of_store = told.iter_mut().filter(|(kind, _)| is_of_store(*kind));
         of_store.for_each(|(_, said)| *said = unwatched());
     }
     write(status, cluster, told, view.now);
     if cluster.spec.paused || is_asleep {
-        // GitOps tools wait while Ready is present but not True. This cluster is already in the requested state.
+        // GitOps tools wait while Ready is present but not True, and this cluster is already in its desired state.
         remove(&mut status.conditions, ConditionType::Ready);
     }
 }
@@ -93,7 +92,7 @@ pub fn write(
     }
 }
 
-/// Whether a condition is unknown while nobody observes the store.
+/// Whether a condition describes the store itself, and so is Unknown while the store is not observed.
 pub fn is_of_store(kind: ConditionType) -> bool {
     use ConditionType::{Paused, Progressing, Reconciling, Stalled};
     !matches!(kind, Progressing | Paused | Reconciling | Stalled)
@@ -159,7 +158,6 @@ fn quorate(view: &View<'_>) -> Said {
     no(Reason::QuorumLost, words)
 }
 
-/// Returns what is wrong with a spec, field by field.
 pub fn refusal(violations: &[Violation]) -> String {
     Vec::from_iter(violations.iter().map(Violation::to_string)).join("; ")
 }
@@ -189,8 +187,7 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
         let field = field.map_or(String::new(), |field| format!("{field}: "));
         return yes(reason, format!("{field}{words}{advice}"));
     }
-    // A refused restore is reported before an overdue operation, because this reason ends the
-    // TaskStoreRestore.
+    // A rejected restore takes precedence over an overdue operation, because this reason fails the TaskStoreRestore.
     let mut waiting = plan.waiting.iter();
     if let Some(refused) = waiting.find(|wait| wait.reason() == Reason::RestoreRefused) {
         return refused.told().said;
@@ -244,13 +241,12 @@ fn under_way(job: &Job) -> Said {
     yes(reason, format!("{step:?}: {members}{earlier}"))
 }
 
-/// Returns what a person may want to know of a cluster at rest.
+/// Returns a note about an otherwise settled cluster.
 fn remark(view: &View<'_>, status: &TaskStoreClusterStatus) -> Option<(Reason, String)> {
     let (spec, observed) = (&view.cluster.spec, view.observed);
     let is_member = |id: &MemberId| status.members.iter().any(|member| member.id == *id);
     if let Some(stranger) = spec.fenced.iter().find(|id| !is_member(id)) {
-        // The message repeats the id as the user wrote it: a member's number in place of its id is an easy
-        // mistake.
+        // Echo the raw value: giving a member's number instead of its ID is an easy mistake.
         let words = format!(
             "spec.fenced lists {}, which is not a member ID; see status.members",
             stranger.0
@@ -319,20 +315,19 @@ fn tls(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
         return no(reason, Waiting::ClientSecret(name, state).words());
     }
     let has_client = named.secret_name.is_some() || known.client_expires.is_some();
-    // The certificate of a member that leaves is deleted, even if its pod stays on a lost node for long.
+    // A leaving member's certificate is deleted even if its pod lingers on a lost node.
     let staying = status.members.iter();
     let mut staying = staying.filter(|member| member.role != Role::Leaving);
     let has_members = staying.all(|member| known.member_expires.contains_key(&member.id));
     let is_issued =
         known.authority.is_some() && has_client && has_members && !status.members.is_empty();
-    // A hibernated cluster had all certificates, and expired ones are issued again. A new operator has not
-    // checked them.
+    // A hibernated cluster had all its certificates, and expired ones are reissued on resume.
     let is_known = is_issued || view.is_asleep();
     if !is_known && !is_true(&status.conditions, ConditionType::TLSReady) {
         let words = "certificates are being issued";
         return no(Reason::CertificatesPending, words);
     }
-    // Certificates are valid all through a rotation of the CA.
+    // Certificates stay valid throughout a CA rotation.
     match &view.plan.rotation {
         Some(rotation) => yes(Reason::RotatingAuthority, rotation.words()),
         None => yes(Reason::CertificatesLoaded, "all certificates are issued"),

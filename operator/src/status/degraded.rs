@@ -1,4 +1,4 @@
-//! Finds what a person should know of members that are in trouble, the worst first.
+//! Computes the Degraded condition, which reports the most severe problem.
 
 use crds::status::{Health, MemberStatus, Role, TaskStoreClusterStatus};
 use crds::{MemberId, Reason};
@@ -10,7 +10,6 @@ use crate::world::{Trouble, clock, list, short};
 
 pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
     let (observed, plan) = (view.observed, view.plan);
-    // Returns the voters of which something is true, if there are any.
     let those = |is: &dyn Fn(&MemberStatus) -> bool| {
         let voters = voters(status).filter(|member| is(member));
         let voters: Vec<MemberId> = voters.map(|member| member.id).collect();
@@ -95,9 +94,8 @@ fn voters(status: &TaskStoreClusterStatus) -> impl Iterator<Item = &MemberStatus
     members.filter(|member| member.role == Role::Voter)
 }
 
-/// Describes a drain that waits: one voter was evicted and needs the same node again, because its volume is
-/// there. Another voter on that node cannot be evicted until the first one is back or the node is usable
-/// again.
+/// Detects a blocked drain: an evicted voter is pinned to the node by its volume, and another voter on that node cannot
+/// be evicted until the first is back.
 fn drain(view: &View<'_>, status: &TaskStoreClusterStatus) -> Option<String> {
     let observed = view.observed;
     let waiting = voters(status).find(|member| observed.is_without_node(member.id))?;

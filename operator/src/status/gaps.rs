@@ -1,5 +1,5 @@
-//! Keeps the gaps in the shipped log. Only the member that ships the log when a gap occurs can report it, and
-//! only while it ships. So a gap stays in status until no restore can go back that far.
+//! Tracks gaps in the shipped log. Only the current shipper can report one, so a gap stays in status until it is older
+//! than the oldest restorable time.
 
 use crds::status::LogGap;
 use jiff::Timestamp;
@@ -9,8 +9,7 @@ use crate::world::clock;
 
 const GAPS_MAX: usize = 10;
 
-/// Returns the known gaps, oldest first, together with the one that is reported now. That one may be known
-/// already.
+/// Merges the newly reported gap, which may already be known, into the list. Oldest first.
 pub fn next(
     mut gaps: Vec<LogGap>,
     told: Option<(Timestamp, Timestamp)>,
@@ -29,15 +28,14 @@ pub fn next(
         gaps.insert(at, LogGap { from, to });
     }
     gaps.retain(|gap| recoverable_from.is_none_or(|from| *from < gap.to));
-    // Joins the two oldest gaps, although a restore could reach the time between them: status may promise too
-    // little, but never too much.
+    // Merge the two oldest gaps: status may understate what is restorable, but never overstate it.
     while gaps.len() > GAPS_MAX {
         gaps[0].to = gaps.remove(1).to;
     }
     gaps
 }
 
-/// Returns the text that is added to the message of the condition BackupReady. Empty without gaps.
+/// Returns the suffix for the BackupReady message. Empty without gaps.
 pub fn words(gaps: &[LogGap]) -> String {
     let between = |gap: &LogGap| format!("between {} and {}", clock(gap.from.0), clock(gap.to.0));
     let all: Vec<String> = gaps.iter().map(between).collect();
@@ -67,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_is_known_once_and_as_long_as_a_restore_could_go_there() {
+    fn gaps_are_merged_and_expire_with_the_recovery_window() {
         let both = [(10, 20), (30, 40)];
         for (known, told, recoverable_from, expected) in [
             (&both[..1], None, None, &both[..1]),
@@ -87,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn of_too_many_gaps_the_oldest_become_one() {
+    fn the_oldest_gaps_are_merged_at_the_limit() {
         let mut known = Vec::new();
         for second in (0..).step_by(10).take(GAPS_MAX + 2) {
             known = next(known, Some((at(second), at(second + 5))), None);

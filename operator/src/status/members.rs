@@ -1,4 +1,4 @@
-//! Computes `status.members`, with one entry for every member that has a seat or a volume in use.
+//! Computes `status.members`: one entry for each member that is on the roster or has a volume in use.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,16 +36,15 @@ fn member(view: &View<'_>, seats: &BTreeMap<MemberId, Seat>, id: MemberId) -> Me
     let is_as_before = |known: &&MemberStatus| known.role == role && known.health == health;
     let since = before.filter(is_as_before);
     let since = since.and_then(|known| known.since.clone());
-    // The UID of the first volume stays for life, so that another volume of the same name is noticed. Before the
-    // cluster's identity is recorded, the volume may belong to another store.
+    // The first PVC UID is kept for good, to detect a recreated PVC. Until the identity is recorded, the PVC may belong
+    // to another store.
     let volume = progress.identity.as_ref().and(observed.volume_of(id));
     let known_volume = before.and_then(|known| known.pvc_uid.clone());
-    // The time since when a leader has reported the member as lost without a break. The count restarts with a new
-    // leader, a new operator and the end of a pause.
+    // The timer restarts after a failover, an operator restart or a pause.
     let leader = view.leader;
     let leader = leader.filter(|_| role != Role::Leaving && !cluster.spec.paused);
     let lost_since = leader.and_then(|it| loss::since(observed, &it, id, before, view.now));
-    // The last node stays known while the pod is created again, because the volume may be there.
+    // Keep the last node while the pod is recreated, because the volume may be pinned there.
     let pod = observed.pod_of(id);
     let (node, zone) = pod.map_or((None, None), |pod| (pod.node.clone(), pod.zone.clone()));
     let report = observed.members.get(&id).and_then(|it| it.report.as_ref());
@@ -65,8 +64,7 @@ fn member(view: &View<'_>, seats: &BTreeMap<MemberId, Seat>, id: MemberId) -> Me
     }
 }
 
-/// Returns the health of a member. Its own report about an unusable or blank volume comes first, then the
-/// leader's report, then the member's own phase. Without any report it is unknown.
+/// Precedence: the member's report of an unusable or blank volume, the leader's report, the member's phase.
 fn health(view: &View<'_>, id: MemberId, before: Option<&MemberStatus>) -> Health {
     let volume = view.observed.volume_of(id).map(|volume| volume.state);
     let by_leader = view.leader.and_then(|leader| match leader.id == id {
@@ -80,7 +78,7 @@ fn health(view: &View<'_>, id: MemberId, before: Option<&MemberStatus>) -> Healt
         (Some(Phase::Blank), _) => Health::Starting,
         (_, Some(health)) => health,
         (Some(Phase::Starting | Phase::Empty | Phase::Recovering), None) => Health::Starting,
-        // The member serves and only lacks a leader for a moment, so an election must not flip its health.
+        // A leader election must not flip the health of a serving member.
         (Some(Phase::Serving), None) => before.map_or(Health::Starting, |known| known.health),
         (_, None) => Health::Unknown,
     }

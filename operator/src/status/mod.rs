@@ -1,5 +1,4 @@
-//! Computes the status that a pass writes: a pure function of the cluster, of what was observed and of the
-//! plan.
+//! Computes a cluster's status as a pure function of the cluster, the observed state and the plan.
 //!
 //! Status holds only values that rarely change, and a transition time changes only with its condition. So an
 //! unchanged cluster gives an unchanged status, and nothing is written.
@@ -70,8 +69,8 @@ pub fn next(
     status
 }
 
-/// Returns the status of a cluster whose spec is refused, and which no earlier spec is known of. It is not observed
-/// until the spec is corrected, so what was true may soon be wrong.
+/// Returns the status of a cluster with an invalid spec and no accepted one to fall back on. It is not observed, so its
+/// conditions become Unknown.
 pub fn invalid(
     cluster: &TaskStoreCluster,
     violations: &[Violation],

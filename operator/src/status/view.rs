@@ -1,4 +1,4 @@
-//! The inputs of the status of a pass, and the sentences that several conditions share.
+//! The inputs of the status computation, and messages that several conditions share.
 
 use crds::{Reason, TaskStoreCluster};
 use jiff::Timestamp;
@@ -13,7 +13,7 @@ pub struct View<'a> {
     pub observed: &'a Observed,
     pub plan: &'a Plan,
     pub leader: Option<Leader<'a>>,
-    /// Why the actions of the pass were not all carried out.
+    /// The error that stopped `apply`.
     pub failure: Option<&'a Error>,
     pub now: Timestamp,
 }
@@ -24,7 +24,7 @@ impl View<'_> {
         identity.is_some_and(|identity| identity.initialized)
     }
 
-    /// Whether the cluster is hibernated. It is kept awake if its volumes would be deleted together with its pods.
+    /// Hibernation is blocked while deleting the pods would also delete their volumes.
     pub fn is_asleep(&self) -> bool {
         let is_kept = |waiting: &Waiting| matches!(waiting, Waiting::KeptAwake(..));
         let is_asleep = jobs::is_asleep(self.cluster, &self.plan.progress);

@@ -1,4 +1,4 @@
-//! The backups of a cluster, the members' answers to bucket orders, and restore drills.
+//! A cluster's backups, the backup requests sent to its members, and restore tests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,9 +15,9 @@ use super::object::Life;
 pub struct Backups {
     /// The TaskStoreBackups of this cluster, by name.
     pub objects: BTreeMap<String, Backup>,
-    /// Names of backups that a restore reads.
+    /// Backups that a running restore reads.
     pub in_use: BTreeSet<String>,
-    /// Whether a restore reads a backup without naming it. That may be any backup, so none may be deleted.
+    /// A restore is reading the bucket without naming a backup, so none may be deleted.
     pub is_any_in_use: bool,
     pub orders: Orders,
 }
@@ -33,7 +33,7 @@ pub struct Backup {
     pub status: TaskStoreBackupStatus,
 }
 
-/// The bucket orders of this process, at most one of each kind. If they are lost, they are given again.
+/// The latest request of each kind. Kept in memory only: a new operator sends them again.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Orders {
     pub check: Option<Order<Verdict>>,
@@ -42,7 +42,7 @@ pub struct Orders {
     pub shipping: Option<Order<Shipped>>,
 }
 
-/// An order to one member, and its outcome so far.
+/// A request to one member, and its outcome so far.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Order<T> {
     pub ask: Ask,
@@ -50,45 +50,45 @@ pub struct Order<T> {
     pub heard: Heard<T>,
 }
 
-/// The subject of an order, the member that gets it, and its earlier tries.
+/// What a request is for, which member gets it, and its earlier attempts.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Ask {
-    /// The outcome of an order says nothing about any other one.
+    /// An outcome is valid only for this subject.
     pub about: About,
     pub member: MemberId,
     pub tries: Tries,
 }
 
-/// The outcome of the same order before. The default stands for an order that was never given.
+/// Earlier attempts of the same request. The default means that this is the first.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Tries {
-    /// Number of failures in a row.
+    /// Consecutive failures.
     pub failures: u32,
-    /// Members that have refused the same order for good, or could not carry it out, in the order of their answers.
+    /// Members that failed the request permanently, oldest first.
     pub refused: Vec<MemberId>,
 }
 
-/// The subject of an order. A place stands for a destination and the folder of the cluster there.
+/// What a request is for. `location` is a hash of the destination and the cluster's prefix in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum About {
-    /// Whether members can write backups to this place.
+    /// Whether members can write backups to this location.
     Rights(String),
-    /// Which incarnations the bucket knows of, after one loss of a majority.
+    /// Which incarnations the bucket contains. `nonce` identifies one quorum loss.
     Incarnations { place: String, nonce: String },
     /// The TaskStoreBackup with this UID.
     Backup { place: String, uid: String },
-    /// Backups that need not be kept. `known` are the UIDs of all that were complete.
+    /// Applies the retention policy. `known` holds the UIDs of the backups that were complete at the time.
     Prune {
         place: String,
         keep: Keep,
         known: BTreeSet<String>,
     },
-    /// The log, and the speed limit of the backup that it follows.
+    /// Ships the log. The rate limit applies to its base backup.
     Log {
         place: String,
         bytes_per_second_max: Option<String>,
     },
-    /// No log is shipped any more.
+    /// Stops log shipping.
     NoLog,
 }
 
@@ -96,25 +96,22 @@ pub enum About {
 pub enum Heard<T> {
     Nothing,
     News(T),
-    /// The order has ended without an answer.
     Failed(Failure),
 }
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Failure {
     pub words: String,
-    /// Whether a retry is pointless as long as the destination stays as it is.
+    /// Retrying cannot help until the destination changes.
     pub is_final: bool,
     pub at: Timestamp,
 }
 
-/// The result of a member's check of a destination.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Verdict {
-    /// The missing right, and the object store's message. None if the destination is good.
+    /// The missing permission and the object store's error. `None` if the check passed.
     pub lacks: Option<(String, String)>,
-    /// Highest incarnation that the bucket has of this cluster or of a cluster restored from it. 0 if it has
-    /// none.
+    /// Highest incarnation in the bucket, of this cluster or of one restored from it. 0 if there is none.
     pub incarnation_max: u16,
     pub at: Timestamp,
 }
@@ -127,11 +124,11 @@ pub enum Writing {
         /// Progress in steps of ten percent.
         percent: u8,
     },
-    /// The status holds the facts of the backup's manifest, and nothing else.
+    /// Only the fields that come from the backup's manifest are set.
     Done(Box<TaskStoreBackupStatus>),
-    /// The bucket already has a backup of this name, which an earlier object ordered.
+    /// An earlier TaskStoreBackup with this name already created the backup.
     Found(Box<TaskStoreBackupStatus>),
-    /// The name is taken in the bucket, but not by a backup of this store.
+    /// The name is in use in the bucket, but not by a backup of this store.
     Taken(String),
 }
 
@@ -140,27 +137,25 @@ pub struct Pruned {
     pub deleted: BTreeSet<String>,
     /// All backups that are still in the bucket.
     pub kept: BTreeSet<String>,
-    /// Whether more backups may be deleted after a restore that is reading from the bucket.
+    /// Pruning was postponed because a restore is reading the bucket.
     pub is_put_off: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Shipped {
-    /// The store's time at the last log entry in the bucket. It is updated at most once a minute.
+    /// Store time of the last log entry in the bucket. Updated at most once a minute.
     pub to: Option<Timestamp>,
-    /// Whether shipping is still starting: no waiting entry is in the bucket yet, and a full backup may have
-    /// to be written first.
+    /// No pending entry has been uploaded yet. A base backup may have to be written first.
     pub is_starting: bool,
-    /// Why nothing is shipped now. Empty if shipping works or is starting.
+    /// Empty while shipping works or is starting.
     pub problem: String,
-    /// When shipping last changed between starting, working and having a problem.
+    /// Time of the last transition between starting, working and failing.
     pub since: Timestamp,
     /// Period for which the log is missing in the bucket.
     pub gap: Option<(Timestamp, Timestamp)>,
-    /// How far the bucket was behind the store when the last entries arrived there. Zero if it was less than
-    /// a minute.
+    /// Shipping lag at the last upload. Zero if under a minute.
     pub behind: Duration,
-    /// The time at which the log in the bucket begins, if this member began it.
+    /// Start of the log in the bucket, if this member started it.
     pub from: Option<Timestamp>,
 }
 
@@ -174,7 +169,6 @@ impl Backups {
 }
 
 impl Orders {
-    /// Returns the last news of the member that was told to ship the log.
     pub fn shipped(&self) -> Option<&Shipped> {
         self.shipping.as_ref()?.news()
     }
@@ -187,7 +181,6 @@ impl Backup {
 }
 
 impl Ask {
-    /// Returns an order that was not given before.
     pub fn first(about: About, member: MemberId) -> Self {
         Self {
             about,
@@ -198,19 +191,18 @@ impl Ask {
 }
 
 impl Order<Shipped> {
-    /// Whether the log goes to this place.
     pub fn is_to(&self, here: &str) -> bool {
         matches!(&self.ask.about, About::Log { place, .. } if place == here)
     }
 }
 
-/// Returns the last order of a kind, if it has this subject.
+/// Returns the latest request of a kind if it has this subject.
 pub fn given<'a, T>(last: &'a Option<Order<T>>, about: &About) -> Option<&'a Order<T>> {
     last.as_ref().filter(|order| order.ask.about == *about)
 }
 
 impl<T> Order<T> {
-    /// Returns the tries of an order that its member has refused for good.
+    /// Returns the attempts to carry over after this member failed the request permanently.
     pub fn refused(&self) -> Tries {
         let mut refused = self.ask.tries.refused.clone();
         refused.retain(|member| *member != self.ask.member);
@@ -241,17 +233,17 @@ pub struct DrillPod {
     pub uid: String,
     pub created: Timestamp,
     pub life: Life,
-    /// Identifies what the drill reads; see `Drill::about`.
+    /// The location that the test reads; see `Drill::about`.
     pub about: String,
-    /// The time up to which the log was in the bucket when the drill was created.
+    /// How far the log had been shipped when the test was created.
     pub shipped_to: Option<Timestamp>,
-    /// Why the drill has not started. Absent once it has.
+    /// Why the pod has not started yet.
     pub pending: Option<String>,
-    /// How the drill has ended. Absent while it runs.
+    /// `None` while the test runs.
     pub end: Option<Drill>,
 }
 
-/// Returns the result of a drill that has shown nothing.
+/// Returns the result of an inconclusive restore test.
 pub fn interrupted(at: Timestamp, about: &str, message: Option<String>) -> Drill {
     Drill {
         ended_at: whole_seconds(at.as_millisecond()),

@@ -1,4 +1,4 @@
-//! The disruption budget, and whether it still grants evictions.
+//! The PodDisruptionBudget (PDB) of the voters. It is *closed* while it admits no evictions.
 
 use super::object::{Drift, Object};
 
@@ -9,16 +9,16 @@ pub struct Budget {
     pub generation: i64,
     pub observed_generation: i64,
     pub disruptions_allowed: i32,
-    /// Number of pods that the budget selects. `healthy` of them are Ready and not being deleted.
+    /// Pods that the PDB selects. `healthy` of them are Ready and not terminating.
     pub expected: usize,
     pub healthy: usize,
-    /// Number of pods whose eviction was granted and that are not gone yet.
+    /// Pods whose eviction was admitted and that still exist.
     pub disrupted: usize,
 }
 
 impl Budget {
-    /// Whether no eviction can be granted any more, and none that was granted is under way. `pods_counted` is
-    /// the number of pods with the voter label.
+    /// Whether no eviction can be admitted and none is in progress. `pods_counted` is the number of pods with the voter
+    /// label.
     pub fn is_closed_for_certain(&self, pods_counted: usize) -> bool {
         self.object.drift == Drift::None
             && self.min_available as usize >= pods_counted.max(self.expected)
@@ -27,8 +27,8 @@ impl Budget {
             && self.disrupted == 0
     }
 
-    /// Whether the budget's status is up to date and counts no pod of a removed voter. Only then may
-    /// `minAvailable` be lowered without granting more evictions than the voters can spare.
+    /// Whether the status is current and no longer counts removed voters. Lowering `minAvailable` any earlier could
+    /// admit more evictions than the quorum tolerates.
     pub fn has_settled(&self, voters: usize) -> bool {
         self.observed_generation >= self.generation && self.healthy <= voters
     }

@@ -1,4 +1,4 @@
-//! Reads the name and the status of a cluster object.
+//! Accessors for the metadata and status of a TaskStoreCluster.
 
 use std::sync::LazyLock;
 
@@ -37,12 +37,11 @@ pub fn recorded(cluster: &TaskStoreCluster) -> &TaskStoreClusterStatus {
     cluster.status.as_ref().unwrap_or(&EMPTY)
 }
 
-/// Returns the recorded identity of the cluster's store.
 pub fn identity(cluster: &TaskStoreCluster) -> Option<&Identity> {
     recorded(cluster).identity.as_ref()
 }
 
-/// Returns the recorded job in flight.
+/// Returns the operation in progress.
 pub fn job(cluster: &TaskStoreCluster) -> Option<&Job> {
     Some(&recorded(cluster).operation.as_ref()?.job)
 }

@@ -1,4 +1,4 @@
-//! Secrets of a cluster, as far as the operator knows them.
+//! What the operator knows about a cluster's Secrets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,43 +9,42 @@ use jiff::Timestamp;
 use super::object::Owner;
 use super::reading::Reading;
 
-/// Facts about Secrets that the operator has made or checked. Secrets are never listed or watched.
+/// Secrets are never listed or watched, so this holds only what the operator has written or read by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Credentials {
     pub authority: Option<Authority>,
-    /// When the certificate of the client port expires. Absent until the certificate was checked.
+    /// Expiry of the client port's certificate. `None` until it has been checked.
     pub client_expires: Option<Timestamp>,
-    /// The host names and IP addresses that the certificate is valid for.
+    /// Host names and IP addresses in that certificate.
     pub client_names: BTreeSet<String>,
     pub member_expires: BTreeMap<MemberId, Timestamp>,
     /// Members whose certificate is known to be deleted.
     pub withdrawn: BTreeSet<MemberId>,
-    /// Name and state of the Secret that the spec names for the client port. Absent if it names none.
+    /// Name and state of the Secret in `spec.tls.secretName`.
     pub client_secret: Option<(String, ClientSecret)>,
-    /// Name and state of the Secret with the CA of client certificates.
+    /// Name and state of the Secret with the CA for client certificates.
     pub clients_ca: Option<(String, ClientSecret)>,
-    /// Name and state of the Secret with the tokens of callers.
+    /// Name and state of the Secret with static tokens.
     pub tokens: Option<(String, ClientSecret)>,
-    /// When all of these Secrets were read last. None: not since this process became leader.
+    /// `None` if the Secrets have not been read since this process became leader.
     pub read: Option<Reading>,
-    /// Whether all of them must be read again, because somebody may have changed or deleted one.
+    /// The Secrets may have changed and must be read again.
     pub is_stale: bool,
 }
 
 impl Credentials {
-    /// Returns the first of the named Secrets that is known to keep members from starting.
+    /// Returns the first user-provided Secret that would keep members from starting.
     pub fn useless_secret(&self) -> Option<(String, ClientSecret)> {
         let mut named = self.client_secret.iter().chain(&self.clients_ca);
         named.find(|(_, it)| *it != ClientSecret::Good).cloned()
     }
 }
 
-/// Whether a user's Secret is fit for the purpose that the spec names it for.
+/// Result of validating a user-provided Secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientSecret {
     Good,
     Missing,
-    /// The Secret is unfit, for this reason.
     Invalid(String),
 }
 
@@ -58,11 +57,11 @@ pub struct Authority {
     pub bundle: Vec<String>,
     /// Step of the CA rotation. None if no rotation is running.
     pub step: Option<RotationStep>,
-    /// Value of `spec.tls.rotate` that the newest CA was made for.
+    /// Value of `spec.tls.rotate` when the newest CA was generated.
     pub made_for: Option<String>,
     /// When the signing CA expires.
     pub expires: Timestamp,
-    /// When the certificate expires that the operator shows to members.
+    /// Expiry of the operator's own client certificate.
     pub own_expires: Timestamp,
     /// `status.tls` when the CA was read. If it has changed since, another operator may have advanced the
     /// rotation.

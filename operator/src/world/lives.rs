@@ -1,25 +1,23 @@
-//! How long certificates live, and when they are renewed.
+//! Certificate lifetimes and renewal times.
 
 use jiff::{SignedDuration, Timestamp};
 
-/// Lifetime of a CA: ten years, at least five times that of the certificates that it signs.
+/// At least five times the lifetime of any leaf certificate.
 pub const AUTHORITY_LIFE: SignedDuration = SignedDuration::from_hours(24 * 365 * 10);
 
-/// The operator's settings for the lifetime and the overlap of certificates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lives {
-    /// Lifetime of a leaf: the certificate of a member, the client port or the operator.
+    /// Applies to the member, client port and operator certificates.
     pub leaf: SignedDuration,
     /// A leaf is renewed when less than this is left of its lifetime.
     pub renew_before: SignedDuration,
-    /// Minimum duration of each rotation step in which two CAs are trusted. The operator cannot see which CAs
-    /// clients trust, nor which certificate the client port shows: both come from mounts that the kubelet
-    /// updates.
+    /// Minimum duration of each rotation step that trusts two CAs. This has to be a timer: the operator cannot see when
+    /// the kubelet updates the mounts of clients and of the client port.
     pub overlap: SignedDuration,
 }
 
-/// Time after which a changed Secret or ConfigMap is in use everywhere. By default the kubelet updates mounts
-/// within 90 s, and a member checks its files every 10 s.
+/// Time for a changed Secret or ConfigMap to take effect everywhere. By default the kubelet updates mounts within 90 s,
+/// and a member checks its files every 10 s.
 const MOUNTS_RENEWED_AFTER: SignedDuration = SignedDuration::from_mins(2);
 
 impl Default for Lives {
@@ -34,7 +32,6 @@ impl Default for Lives {
 }
 
 impl Lives {
-    /// Checks the settings. The error names the setting that is out of its bounds, and the bounds.
     pub fn check(&self) -> Result<(), &'static str> {
         if !(SignedDuration::from_mins(5)..=AUTHORITY_LIFE / 5).contains(&self.leaf) {
             return Err("certificate-life must be between 5m and 17520h");
@@ -53,13 +50,11 @@ impl Lives {
         Ok(())
     }
 
-    /// Returns the default for `renew_before`: a third of the leaf's lifetime, but at least 2 minutes.
     pub fn renewed_before(leaf: SignedDuration) -> SignedDuration {
         (leaf / 3).max(MOUNTS_RENEWED_AFTER)
     }
 
-    /// Returns when to replace a CA that expires at `expires`: early enough that it outlives every leaf that
-    /// it signs until then.
+    /// Returns when to rotate a CA: early enough that it outlives every certificate it has signed.
     pub fn replace_authority_at(&self, expires: Timestamp) -> Timestamp {
         expires.checked_sub(self.leaf * 2).unwrap_or(expires)
     }
@@ -70,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lives_have_bounds_that_name_the_setting() {
+    fn out_of_range_lifetimes_name_the_flag() {
         let minutes = SignedDuration::from_mins;
         let check = |leaf, renew_before, overlap| {
             let lives = Lives {

@@ -1,4 +1,4 @@
-//! The reports of members about themselves and, while they lead, about the others.
+//! Status reports from members. The leader's report also covers its peers.
 
 use std::collections::BTreeMap;
 
@@ -8,16 +8,15 @@ use crds::status::{Health, LogId, Membership, Restored};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Link {
-    /// A status stream is open, and the member has sent a message on it.
+    /// The stream is open and has delivered a report.
     Connected,
-    /// The operator tries to reach the member but has no connection.
+    /// The operator is trying to connect.
     Silent,
-    /// No stream is open, because the leader reports on this member. The member's own report is the last one
-    /// that it sent.
+    /// The stream was closed because the leader reports on this member. Its last own report is kept.
     Unwatched,
 }
 
-/// The connection to one member, and its own last report.
+/// The status stream of one member, and its last report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     pub link: Link,
@@ -29,8 +28,7 @@ pub struct Member {
 pub enum Phase {
     /// A phase that only newer versions know. It is never acted on.
     Unknown,
-    /// The member has just started and has not looked at its volume yet. What it reports about the volume is
-    /// not valid.
+    /// The member has not read its volume yet, so the volume fields of its report are not valid.
     Starting,
     Blank,
     Empty,
@@ -54,31 +52,31 @@ pub struct Report {
     pub volume_uid: String,
     pub version: String,
     pub initialized: bool,
-    /// Why the member refuses its own disk. Empty if it does not.
+    /// Why the member cannot use its disk. Empty if it can.
     pub damage: String,
     pub raft: Option<Raft>,
-    /// The store that the volume belongs to. Set only if the member refuses the volume because it is of
-    /// another store, member or claim; `raft` then says what is on it.
+    /// Set if the member rejects the volume because it was formatted for another store, member or PVC. `raft` then
+    /// describes the volume's contents.
     pub stamped: Option<Lineage>,
-    /// Progress of a member that fills its disk from a bucket.
+    /// Progress of a restore from a bucket.
     pub filled: Option<Filled>,
     pub is_disk_high_water: bool,
-    /// Whether the member is fenced: it answers no client and never leads.
+    /// A fenced member serves no clients and never becomes leader.
     pub is_fenced: bool,
     /// SHA-256 of each CA that the member trusts, in the order of the bundle that it has loaded.
     pub bundle: Vec<String>,
-    /// The id of a key that has signed a token and that no issuer has shown to the member. Empty if there is none.
+    /// ID of a token signing key that the member has seen but does not know. Empty if there is none.
     pub unknown_key: String,
 }
 
 impl Report {
-    /// Whether the member finds nothing on its disk but its own stamp.
+    /// Whether the disk is blank, or formatted but not initialized.
     pub fn is_empty(&self) -> bool {
         matches!(self.phase, Phase::Blank | Phase::Empty) && !self.initialized
     }
 
-    /// Whether a rewrite or a restore is done: the volume holds a store whose only voter is this member, and
-    /// the store does not run yet.
+    /// Whether a rewrite or restore has finished: the volume holds a store with this member as its only voter, which is
+    /// not running yet.
     pub fn begins_alone(&self, member: MemberId) -> bool {
         let voters = self.raft.as_ref().map(|raft| &raft.membership.voters);
         self.phase == Phase::Recovering
@@ -90,18 +88,18 @@ impl Report {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Filled {
-    /// The member is reading. `percent` counts in steps of ten, and is 1 after the first bytes.
+    /// `percent` moves in steps of ten, and is 1 after the first bytes.
     Reading { percent: u8 },
-    /// The last try has failed, and the member waits for the next one.
+    /// The last attempt failed and will be retried.
     Failing(String),
-    /// No try of this order can succeed.
+    /// The restore failed permanently.
     Refused(String),
-    /// No try of this order can succeed: the bucket has this incarnation, which is not below the member's
-    /// own.
+    /// The bucket already contains this incarnation, which is at least the member's own. The restore needs a higher
+    /// one.
     Outlived(u16),
     Done {
         restored: Box<Restored>,
-        /// Whether the requested moment is later than everything that the bucket holds.
+        /// The recovery target is later than everything in the bucket.
         is_end: bool,
     },
 }
@@ -116,7 +114,7 @@ pub struct Raft {
     pub is_committed: bool,
     /// `CaughtUp`, `Lagging`, `Unreachable` or `Unknown`: a leader knows nothing of the disk.
     pub peers: BTreeMap<MemberId, Health>,
-    /// Where the member's log ends. Absent while the member leads a quorum, because load moves it then.
+    /// `None` while the member leads a quorum, because it would change with every write.
     pub reach: Option<Reach>,
     /// Feature level that the store runs at.
     pub feature_level: u32,
@@ -125,7 +123,6 @@ pub struct Raft {
     pub feature_level_max: u32,
 }
 
-/// Where a log ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reach {
     pub last: LogId,

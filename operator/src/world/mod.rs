@@ -1,7 +1,7 @@
-//! The state of one cluster as a pass sees it: plain data, which imports nothing but `crds`.
+//! The observed state of one cluster: plain data that depends only on `crds`.
 //!
-//! This data is always slightly stale. Where acting on stale data would do harm, `apply` checks again, uncached, right
-//! before it acts.
+//! It comes from caches and is always slightly stale. Where that could do harm, `apply` rechecks against the API server
+//! right before it acts.
 
 pub mod backups;
 mod budget;
@@ -41,20 +41,19 @@ pub use rules::{Issuer, Signer, Told, audiences, unknown_keys};
 pub use volume::{Volume, VolumeState};
 pub use words::{clock, digest, list, short};
 
-/// Everything known of one cluster at one moment.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Observed {
     /// Id of the cluster's store, once it is recorded in status.
     pub cluster_id: Option<String>,
-    /// Every volume labelled for this cluster's name, by claim name.
+    /// PVCs labelled with this cluster's name, by PVC name.
     pub volumes: BTreeMap<String, Volume>,
-    /// Every pod labelled for this cluster's name, by pod name.
+    /// Pods labelled with this cluster's name, by pod name.
     pub pods: BTreeMap<String, Pod>,
     pub client_service: Option<Object>,
     pub peer_service: Option<Object>,
     pub account: Option<Object>,
     pub budget: Option<Budget>,
-    /// Why the spec is refused. While this is not empty, the cluster is looked after as the last accepted spec asked.
+    /// Why admission rejected the spec. While this is not empty, the last accepted spec is reconciled instead.
     pub refused_spec: Vec<Violation>,
     /// SHA-256 of each CA in the ConfigMap for clients. Empty if the ConfigMap is missing or must be written again,
     /// and none if it cannot be watched.
@@ -63,52 +62,45 @@ pub struct Observed {
     pub signer: Signer,
     pub answers: Answers,
     pub members: BTreeMap<MemberId, Member>,
-    /// Nodes that have pods of this cluster and are about to be emptied: they are cordoned, or tainted for their
-    /// removal. Empty where the operator may not watch nodes.
+    /// Nodes with pods of this cluster that are cordoned or tainted for removal. Empty if the operator may not watch
+    /// nodes.
     pub leaving_nodes: BTreeSet<String>,
-    /// Nodes that have pods of this cluster and run a Kubernetes older than 1.32. Only set if the spec uses something
-    /// that works only partly there.
+    /// Nodes with pods of this cluster that run Kubernetes older than 1.32. Set only if the spec is affected by that.
     pub old_nodes: BTreeSet<String>,
     /// Whether all nodes for members have a zone label. Only set if the spec requires members to be spread.
     pub has_zones: bool,
-    /// A node that has none of the cluster's pods and would accept one. Set only while two of the pods share
-    /// a node, and only where the operator may watch nodes.
+    /// An eligible node without a pod of this cluster. Set only while two pods share a node, and only if the operator
+    /// may watch nodes.
     pub free_node: Option<String>,
-    /// State of the TaskStoreRestore that the cluster begins with. None for other clusters, and after the
-    /// restore.
+    /// The TaskStoreRestore that provides the cluster's initial data, until that restore has finished.
     pub restore: Option<Restore>,
-    /// Open TaskStoreRestores that ask for a restore in place, oldest first.
+    /// Unfinished in-place restores, oldest first.
     pub in_place: Vec<InPlace>,
-    /// The pod of a restore drill.
     pub drill: Option<DrillPod>,
     /// Image for a spec that names none.
     pub default_image: String,
-    /// Lifetimes of certificates.
     pub lives: Lives,
     pub backups: Backups,
 }
 
-/// Answers to this process, which no watch reports. If one is lost, its request is sent once more.
+/// Responses that no watch reports. Kept in memory only: a new operator repeats the requests.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Answers {
-    /// Volumes that the API server has refused to enlarge, with the size in bytes.
+    /// Rejected PVC expansions, with the requested size in bytes.
     pub refused_growth: BTreeMap<MemberId, Refused<u64>>,
-    /// The last drill pod that the API server has refused, with its `Drill::about`.
+    /// The last rejected restore test pod, with its location.
     pub refused_drill: Option<Refused<String>>,
-    /// The rules of access that the store was last told.
     pub told_rules: Option<Told>,
 }
 
 impl Observed {
-    /// Whether the member's claim was deleted while a pod still uses it. The volume is deleted as soon as
-    /// that pod ends.
+    /// Whether the member's PVC was deleted and is only kept alive by its pod.
     pub fn is_volume_going(&self, member: MemberId) -> bool {
         let volume = self.volume_of(member);
         volume.is_some_and(|volume| volume.life == Life::Deleting) && self.pod_of(member).is_some()
     }
 
-    /// Returns the member's volume. Volumes of another store do not count: an earlier cluster of this name
-    /// may have left one with the same member id.
+    /// Ignores volumes of other stores: a previous cluster with this name may have left one with the same member ID.
     pub fn volume_of(&self, member: MemberId) -> Option<&Volume> {
         let is_ours = |volume: &&Volume| {
             let known = self.cluster_id.as_ref();
@@ -118,7 +110,7 @@ impl Observed {
         ours.min_by_key(|volume| volume.state == VolumeState::Retired)
     }
 
-    /// Returns the volumes that were set aside when the store began, because they held something else.
+    /// Returns the volumes that bootstrap skipped because they contained other data.
     pub fn set_aside(&self, identity: &Identity) -> impl Iterator<Item = &Volume> {
         self.volumes.values().filter(|volume| {
             volume.state == VolumeState::Retired
@@ -147,7 +139,7 @@ impl Observed {
         self.pod_of(member)?.node.as_ref()
     }
 
-    /// Whether the member's pod runs, is Ready and stays.
+    /// Whether the member's pod is running, Ready and not terminating.
     pub fn is_ready(&self, member: MemberId) -> bool {
         let pod = self.pod_of(member);
         pod.is_some_and(|pod| pod.is_up() && pod.ready)
@@ -160,13 +152,13 @@ impl Observed {
         })
     }
 
-    /// Whether the node of a member is about to be emptied.
+    /// Whether the member's node is being drained.
     pub fn must_move(&self, member: MemberId) -> bool {
         let node = self.node_of(member);
         node.is_some_and(|node| self.leaving_nodes.contains(node))
     }
 
-    /// Returns what the first member of a restored store fills its volume with.
+    /// Returns what the first member of a restored store has to restore.
     pub fn restore_order(&self, cluster: &TaskStoreCluster) -> Option<&RestoreOrder> {
         match (&self.restore, job(cluster)) {
             (Some(Restore::Ordered(order)), _) => Some(order),
@@ -175,12 +167,12 @@ impl Observed {
         }
     }
 
-    /// Returns the restore in place that a job carries out, unless its object is deleted or has ended.
+    /// Returns the in-place restore of an operation, unless it was deleted or has finished.
     pub fn order_of(&self, job: &Ordered) -> Option<&InPlace> {
         self.in_place.iter().find(|it| it.uid == job.restore_uid)
     }
 
-    /// Returns the number of pods with the voter label, by which the disruption budget selects its pods.
+    /// Returns the number of pods with the voter label, which is what the PDB selects.
     pub fn pods_counted(&self) -> usize {
         self.pods.values().filter(|pod| pod.is_voter).count()
     }
@@ -195,7 +187,6 @@ impl Observed {
         self.members.keys().any(|member| self.was_fenced(*member))
     }
 
-    /// Whether a CA rotation is running.
     pub fn is_rotating(&self) -> bool {
         let authority = self.credentials.authority.as_ref();
         authority.is_some_and(|known| known.step.is_some())
@@ -214,9 +205,8 @@ impl Observed {
         Some(self.report_of(member)?.phase)
     }
 
-    /// Returns the leader: of all members that claim to lead, the one with the highest term. It counts only
-    /// if it reaches a quorum, and if its configuration is committed and not older than the recorded one.
-    /// Leaders of an older incarnation do not count.
+    /// Returns the self-declared leader with the highest term in the current incarnation, provided that it reaches a
+    /// quorum and its membership is committed and not older than the one in status.
     pub fn leader(&self, status: &TaskStoreClusterStatus) -> Option<Leader<'_>> {
         let (identity, recorded) = (status.identity.as_ref(), status.membership.as_ref());
         let recorded = recorded.map_or(LogId::default(), |known| known.log_id);

@@ -1,4 +1,4 @@
-//! The parts that all Kubernetes objects have in common.
+//! Metadata that all Kubernetes objects share.
 
 use crds::MemberId;
 use jiff::Timestamp;
@@ -8,13 +8,12 @@ use jiff::Timestamp;
 pub enum Owner {
     /// The cluster as it exists now.
     Ours,
-    /// The owner is another object, most often an earlier cluster of this name. Garbage collection removes
-    /// the object then.
+    /// Usually a previous cluster with this name, in which case garbage collection deletes the object.
     Other,
     Nobody,
 }
 
-/// A member's pod or volume as it was seen. A change is refused if the object has moved since.
+/// UID and resourceVersion of a member's pod or PVC, for use as preconditions of a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seen {
     pub member: MemberId,
@@ -22,7 +21,6 @@ pub struct Seen {
     pub version: String,
 }
 
-/// Whether an object is being deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Life {
     Present,
@@ -44,12 +42,11 @@ pub enum Drift {
     Changed,
 }
 
-/// A request that the API server has refused. If this is lost, the request is refused once more.
+/// A request that the API server rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused<T> {
-    /// The size or the drill that the request was for.
+    /// What was requested.
     pub about: T,
-    /// The API server's message.
     pub words: String,
     pub at: Timestamp,
 }

@@ -1,4 +1,4 @@
-//! The members' pods, and the containers of users around them.
+//! Member pods, including the app containers in sidecar mode.
 
 use std::collections::BTreeMap;
 
@@ -12,25 +12,24 @@ pub enum PodPhase {
     Pending,
     /// The member's container was started. Other containers of the pod may still be waiting.
     Running,
-    /// The pod has failed, was evicted or has succeeded. It only keeps its name in use.
+    /// Failed, evicted or succeeded. The pod object only blocks its name.
     Ended,
     Unknown,
 }
 
-/// How a pod's member was started.
+/// The mode that a member is started in. Only in `Serve` does it vote and serve clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
     Serve,
-    /// The member opens its disk read-only and reports. It neither votes nor serves.
+    /// Opens the disk read-only and reports its contents.
     Inspect,
-    /// The member fills its blank disk from a bucket and reports. It neither votes nor serves.
+    /// Restores a blank disk from a bucket.
     Restore,
-    /// The member takes over the disk of `from` under a new incarnation and reports. It neither votes nor
-    /// serves.
+    /// Takes over the disk of `from` under a new incarnation.
     Rewrite {
         from: MemberId,
     },
-    /// The member takes over the disk of any former member, whatever its cluster and its claim were.
+    /// Takes over the disk of any former member, whatever its cluster and PVC were.
     RewriteAny,
 }
 
@@ -43,12 +42,12 @@ pub struct Pod {
     pub member: MemberId,
     pub created: Timestamp,
     pub phase: PodPhase,
-    /// Whether the member is Ready. A container that is about to be replaced does not count.
+    /// Readiness of the member's container. False for a container that is about to be replaced.
     pub ready: bool,
     pub life: Life,
     pub owner: Owner,
     pub start: Start,
-    /// Whether the pod has the voter label, by which the disruption budget selects its pods.
+    /// Whether the pod has the voter label, which the PDB selects.
     pub is_voter: bool,
     pub ip: Option<String>,
     pub node: Option<String>,
@@ -56,19 +55,18 @@ pub struct Pod {
     pub template_hash: String,
     pub renderer_revision: u32,
     pub image: String,
-    /// The image that the spec named for this pod. None if it got the operator's default.
+    /// `spec.image` when the pod was created or updated. `None` if it got the operator's default.
     pub named_image: Option<String>,
-    /// The `spec.restartedAt` that the pod was made for.
+    /// `spec.restartedAt` when the pod was created.
     pub restarted_at: Option<Timestamp>,
     /// Id of the member's current container, running or not.
     pub container: Option<String>,
     /// The image of that container. It differs from `image` until the kubelet has seen a change.
     pub started_image: String,
-    /// Why the member's container or the whole pod does not run.
+    /// Why the member's container is not running.
     pub trouble: Option<Trouble>,
-    /// The user's containers in this pod, if there are any.
+    /// Set in sidecar mode.
     pub app: Option<App>,
-    /// The Secrets, the volume and the identity that the member has for access to backups.
     pub backup_access: Access,
 }
 
@@ -82,28 +80,27 @@ impl Pod {
         }
     }
 
-    /// Whether the member's container runs, as far as the kubelet has reported. A waiting or unscheduled one
-    /// serves nobody.
+    /// Whether the kubelet reports the member's container as running.
     pub fn runs(&self) -> bool {
         self.phase == PodPhase::Running && self.trouble.is_none()
     }
 
-    /// Whether the member's container runs and is to run on.
+    /// Whether the member's container is running and the pod is not terminating.
     pub fn is_up(&self) -> bool {
         self.life == Life::Present && self.runs()
     }
 }
 
-/// The user's containers in a member's pod. Their state says nothing about the member.
+/// The app containers of a pod in sidecar mode. Their state is independent of the member's.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct App {
-    /// Images that the spec named, by container.
+    /// Images from the spec, by container.
     pub images: BTreeMap<String, String>,
     /// Ids of the current containers, running or not, by name.
     pub containers: BTreeMap<String, String>,
-    /// The audience of the token that the containers show their member. None if they have no token.
+    /// Audience of the projected token that the containers authenticate with, if they have one.
     pub audience: Option<String>,
-    /// Why not every container is Ready with the image that was named last.
+    /// Why some container is not yet Ready with its current image.
     pub trouble: Option<String>,
 }
 
@@ -121,9 +118,8 @@ impl Trouble {
         }
     }
 
-    /// Whether the pod cannot be scheduled because its volume is bound to a node that takes no pods. The
-    /// scheduler's message tells so; its wording changed in Kubernetes 1.35. A node that is only full does
-    /// not count, because it may have room later.
+    /// Whether the pod is unschedulable because its volume is bound to an unavailable node. Only the scheduler's
+    /// message says so, and its wording changed in Kubernetes 1.35. A full node may have room later, so it is excluded.
     pub fn is_of_volume(&self) -> bool {
         let words = [
             "didn't match PersistentVolume's node affinity",
@@ -135,10 +131,10 @@ impl Trouble {
     }
 }
 
-/// The access of a pod to a place of backups, as the names of Secrets and of a PersistentVolumeClaim.
+/// What a pod needs to reach a backup destination: names of Secrets and of a PVC.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Access {
-    /// Whether the pod asks Azure for the identity of its service account.
+    /// Whether the pod uses Azure workload identity.
     pub azure_identity: bool,
     pub credentials: Option<String>,
     pub encryption_keys: Option<String>,

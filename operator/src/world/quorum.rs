@@ -1,4 +1,4 @@
-//! Judges quorums, and nothing else does: who leads, and whether voters may change or go down.
+//! All quorum arithmetic: who the leader is, and whether voters may change or go down.
 
 use std::collections::BTreeSet;
 
@@ -10,31 +10,29 @@ use super::member::Raft;
 use super::object::Life;
 use super::pod::{Pod, PodPhase};
 
-/// Returns how many of the voters a quorum needs.
 pub fn needed(voters: usize) -> usize {
     voters / 2 + 1
 }
 
-/// Whether `count` of the voters are a quorum.
 pub fn is_reached(count: usize, voters: usize) -> bool {
     count >= needed(voters)
 }
 
-/// Whether the voters that `counts` accepts are a quorum. During a joint change they must be one of both voter sets.
+/// Whether the voters that `counts` accepts form a quorum. Joint consensus needs one in both voter sets.
 pub fn is_quorum(membership: &Membership, counts: impl Fn(MemberId) -> bool) -> bool {
     let count = |half: &BTreeSet<MemberId>| half.iter().filter(|voter| counts(**voter)).count();
     let mut halves = [&membership.voters, &membership.joint].into_iter();
     halves.all(|half| half.is_empty() || is_reached(count(half), half.len()))
 }
 
-/// The leading member, with what it reports about the others.
+/// The leader, with its view of the other members.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Leader<'a> {
     pub id: MemberId,
     pub raft: &'a Raft,
 }
 
-/// The facts that a membership change was decided on. The leader refuses the change unless all still hold.
+/// Preconditions of a membership change. The leader rejects the change unless all of them still hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Guard {
     pub leader: MemberId,
@@ -65,13 +63,13 @@ impl<'a> Leader<'a> {
         member == self.id || self.raft.peers.get(&member) == Some(&Health::CaughtUp)
     }
 
-    /// Whether the leader reaches a quorum. One that does not is cut off, and another member may lead.
+    /// A leader without a quorum is partitioned, and another member may have been elected.
     pub fn has_quorum(&self) -> bool {
         is_quorum(&self.raft.membership, |voter| self.is_alive(voter))
     }
 
-    /// Returns how many of these voters are alive and how many must be, if a joint change to them could not commit.
-    /// The old voters need no check, because a leader without their quorum does not count.
+    /// Returns (alive, needed) if too few of these voters are alive to commit a change to them. The old voters need no
+    /// check, because a leader without their quorum is ignored.
     pub fn shortage(&self, voters: &BTreeSet<MemberId>) -> Option<(usize, usize)> {
         let alive = voters.iter().filter(|voter| self.is_alive(**voter));
         let (alive, needed) = (alive.count(), needed(voters.len()));
@@ -80,9 +78,8 @@ impl<'a> Leader<'a> {
 }
 
 impl Budget {
-    /// Whether the voter set may change to `voters`. The budget must be closed for certain and select all
-    /// pods of these voters, and a quorum of them must have a running pod. The leader's report alone is not
-    /// enough, because it is a little older.
+    /// Whether the voter set may change to `voters`: the PDB must be closed and select all their pods, and a quorum of
+    /// them must be running. The leader's report is too stale to rely on alone.
     pub fn allows(&self, voters: &BTreeSet<MemberId>, pods: &[Pod]) -> bool {
         let counted = pods.iter().filter(|pod| pod.is_voter).count();
         let mut theirs = pods.iter().filter(|pod| voters.contains(&pod.member));
@@ -95,9 +92,8 @@ impl Budget {
             && theirs.all(|pod| pod.is_voter)
     }
 
-    /// Whether this voter may go down. The budget must be closed for certain, and every other voter must have
-    /// a running pod that the budget selects. These pods must also be Ready, unless the pod that goes down is
-    /// not Ready itself.
+    /// Whether this voter may go down: the PDB must be closed, and every other voter must have a running pod that it
+    /// selects. Those pods must also be Ready, unless this voter's pod is not.
     pub fn spares(&self, member: MemberId, voters: &BTreeSet<MemberId>, pods: &[Pod]) -> bool {
         let counted = pods.iter().filter(|pod| pod.is_voter).count();
         let of = |member| pods.iter().filter(move |pod| pod.member == member);

@@ -1,5 +1,5 @@
-//! Decides when the Secrets of a cluster are read again. No watch reports how they change, so they are read when
-//! something else has changed that may come with it, and otherwise from time to time.
+//! Decides when to re-read a cluster's Secrets. They are not watched, so they are polled, and also read whenever a
+//! related object changes.
 
 use std::collections::BTreeSet;
 
@@ -10,27 +10,26 @@ use super::object::Life;
 use super::pod::Pod;
 use super::words::digest;
 
-/// How long Secrets may be missing before the operator notices, if nothing else changes.
 const READ_EVERY: SignedDuration = SignedDuration::from_mins(10);
-/// How long Secrets may be missing while a pod is not Ready, because the pod may wait for one.
+/// Poll interval while a pod is not Ready, because it may be waiting for a Secret.
 const READ_OFTEN: SignedDuration = SignedDuration::from_mins(1);
-/// Interval between two readings after a change, because a user who deletes one object may soon delete others.
+/// Poll interval right after a change, because whoever deleted one object may be deleting more.
 const READ_AGAIN: SignedDuration = SignedDuration::from_secs(20);
-/// A younger pod that is not Ready is starting. Its Secrets were read before it was made.
+/// A pod younger than this is just starting. Its Secrets were read before it was created.
 const PODS_START_IN: SignedDuration = SignedDuration::from_secs(20);
 
-/// A moment at which the Secrets are read, with what may have changed together with them.
+/// One read of the Secrets, with the state of related objects at that time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reading {
     at: Timestamp,
-    /// Hash of what people can change of the cluster object.
+    /// Hash of the cluster's generation, labels and annotations.
     cluster: String,
     published: Option<Vec<String>>,
     /// UIDs of the pods that should be Ready by now and are not.
     unready: BTreeSet<String>,
-    /// Whether something had changed since the reading before.
+    /// Something had changed since the previous read.
     has_news: bool,
-    /// Whether a later reading has failed before its end.
+    /// A later read failed part-way.
     is_void: bool,
 }
 
@@ -61,12 +60,12 @@ impl Reading {
         Self { has_news, ..self }
     }
 
-    /// Makes the next reading due at once.
+    /// Makes the next read due immediately.
     pub fn void(&mut self) {
         self.is_void = true;
     }
 
-    /// Returns when the next reading is due if nothing changes until then.
+    /// Returns when the next read is due if nothing changes.
     pub fn next(&self) -> Timestamp {
         let wait = match (self.has_news, self.unready.is_empty()) {
             (true, _) => READ_AGAIN,
@@ -76,7 +75,6 @@ impl Reading {
         self.at + wait
     }
 
-    /// Whether the Secrets may have changed since this reading, by what is seen now.
     pub fn is_outdated(&self, now: &Self) -> bool {
         self.is_void || now.at >= self.next() || !self.is_alike(now)
     }
@@ -120,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_are_read_when_something_has_changed_and_every_ten_minutes() {
+    fn secrets_are_reread_after_a_change_and_every_ten_minutes() {
         let start = Timestamp::from_second(1_795_000_000).unwrap();
         let cluster = TaskStoreCluster::new("demo", Default::default());
         let mut looked_at = cluster.clone();
@@ -147,7 +145,7 @@ mod tests {
         let waiting = Reading::of(&cluster, [&waits], Some(&ca), after(20));
         assert_eq!(waiting.clone().following(None).next(), after(80));
         assert_eq!(waiting.clone().following(Some(&waiting)).next(), after(80));
-        // More may have been deleted a moment after this look.
+        // More objects may be deleted right after this read.
         assert_eq!(waiting.following(Some(&first)).next(), after(40));
     }
 }

@@ -1,29 +1,29 @@
-//! Restores, which fill the first volume of a new store or take an existing store back.
+//! Restores into a new cluster, and in-place restores.
 
 use crds::TaskStoreRestoreStatus;
 use crds::destination::Lineage;
 use crds::restore::{BucketSource, RestoreUpto, TaskStoreRestoreSpec};
 use jiff::Timestamp;
 
-/// State of the TaskStoreRestore that a cluster begins with.
+/// State of the TaskStoreRestore that provides a new cluster's data.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Restore {
     Missing,
     /// The restore has not resolved its source yet.
     Pending,
-    /// The restore has ended, or has made another cluster.
+    /// The restore has finished, or belongs to another cluster.
     Ended,
     Ordered(Box<RestoreOrder>),
 }
 
-/// The source that a restore fills a volume from, and how far to replay it.
+/// The source of a restore and its recovery target.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RestoreOrder {
     pub source: BucketSource,
     pub upto: RestoreUpto,
 }
 
-/// A restore in place that has not ended.
+/// An unfinished in-place restore.
 #[derive(Clone, Debug, PartialEq)]
 pub struct InPlace {
     pub name: String,
@@ -35,7 +35,7 @@ pub struct InPlace {
     pub identity: Lineage,
     pub safety_backup: bool,
     pub spec: TaskStoreRestoreSpec,
-    /// The source and the moment to restore. Absent until the source is resolved.
+    /// `None` until the source is resolved.
     pub order: Option<RestoreOrder>,
     pub status: TaskStoreRestoreStatus,
 }

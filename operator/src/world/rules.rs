@@ -1,4 +1,4 @@
-//! The rules of access of one store, and who signs the tokens of ServiceAccounts that they speak of.
+//! Access rules, and the issuer of the ServiceAccount tokens that they refer to.
 
 use std::collections::BTreeMap;
 
@@ -9,22 +9,21 @@ use jiff::{SignedDuration, Timestamp};
 use super::cluster::{cluster_name, namespace};
 use super::member::Member;
 
-/// How often the API server is asked who signs tokens.
 const READ_EVERY: SignedDuration = SignedDuration::from_hours(1);
-/// How often it is asked while a member meets a key that it has not shown, or while it does not answer.
+/// Poll interval while a member reports an unknown signing key, or after discovery has failed.
 const READ_OFTEN: SignedDuration = SignedDuration::from_mins(1);
 
-/// The API server's last answer about the issuer of the ServiceAccounts' tokens.
+/// Result of the last OIDC discovery of the ServiceAccount token issuer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Signer {
-    /// The API server was never asked, because no store has rules.
+    /// No store has access rules, so discovery has not run.
     #[default]
     NotAsked,
     Known {
         issuer: Issuer,
         asked: Timestamp,
     },
-    /// An earlier answer is forgotten, because a key in it may have leaked since. Stores keep the issuer that they know.
+    /// Any earlier result is dropped, because one of its keys may have been revoked. Stores keep the issuer they have.
     Unread {
         why: String,
         asked: Timestamp,
@@ -41,9 +40,9 @@ pub struct Issuer {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Told {
     pub incarnation: u16,
-    /// Hash of the rules. None: the store is open.
+    /// Hash of the rules. `None` disables authorization.
     pub rules: Option<String>,
-    /// Why the store keeps its last rules instead.
+    /// Why the store rejected the rules and kept its previous ones.
     pub refused: Option<String>,
 }
 
@@ -55,7 +54,7 @@ impl Signer {
         }
     }
 
-    /// Returns when the API server is to be asked again. `unknown` are the ids of keys that members did not know.
+    /// Returns when discovery is due again. `unknown` holds the key IDs that members did not recognize.
     pub fn next<'a>(&self, unknown: impl IntoIterator<Item = &'a str>) -> Option<Timestamp> {
         let (asked, wait) = match self {
             Self::NotAsked => return None,
@@ -72,7 +71,7 @@ impl Signer {
     }
 }
 
-/// Returns the audiences of which a token must have one, or none without rules. Containers beside a member get a token
+/// Returns the accepted token audiences, or nothing without access rules. In sidecar mode, app containers get a token
 /// for the first.
 pub fn audiences(cluster: &TaskStoreCluster) -> Vec<String> {
     let host = || client_host(cluster_name(cluster), namespace(cluster));
@@ -83,7 +82,7 @@ pub fn audiences(cluster: &TaskStoreCluster) -> Vec<String> {
     }
 }
 
-/// Returns the ids of keys that have signed tokens, and that these members did not know.
+/// Returns the IDs of signing keys that members have seen in tokens but do not know.
 pub fn unknown_keys(members: &BTreeMap<MemberId, Member>) -> impl Iterator<Item = &str> {
     let reports = members.values().filter_map(|known| known.report.as_ref());
     let keys = reports.map(|report| report.unknown_key.as_str());
@@ -95,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_are_read_each_hour_and_each_minute_while_one_is_missing() {
+    fn keys_are_refreshed_hourly_and_every_minute_while_one_is_unknown() {
         let asked = Timestamp::from_second(1_795_000_000).unwrap();
         let signer = Signer::Known {
             issuer: Issuer {

@@ -1,16 +1,15 @@
-//! The members' volumes.
+//! Member volumes, as observed through their PVCs.
 
 use crds::MemberId;
 
 use super::object::{Life, Owner, Seen};
 
-/// The stages in the life of a member's volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VolumeState {
-    /// The volume was never stamped with an identity, so its member is in no configuration.
+    /// No identity was written to the volume, so its member has never joined.
     Unformatted,
     Formatted,
-    /// The member was removed for good.
+    /// The member was removed permanently.
     Retired,
 }
 
@@ -24,20 +23,20 @@ pub struct Volume {
     pub state: VolumeState,
     /// Whether the data is kept even if the spec asks to delete retired volumes.
     pub is_kept: bool,
-    /// Whether the user has named this very claim to begin a store with.
+    /// This PVC, by UID, was adopted through `spec.recovery.fromClaims`.
     pub is_taken: bool,
     pub owner: Owner,
     pub life: Life,
-    /// The storage that the spec asked for when the claim was made; see `volume_claim::asked`. None if an earlier
-    /// version of the operator made it.
+    /// The immutable storage settings that the PVC was created with; see `pvc::immutable_settings`. `None` if an older
+    /// operator created it.
     pub asked: Option<String>,
     pub requested_bytes: u64,
-    /// Size of the bound volume. Absent until the claim is bound.
+    /// `None` until the PVC is bound.
     pub capacity_bytes: Option<u64>,
 }
 
 impl Volume {
-    /// Whether a member may run on this volume, now and later.
+    /// Whether the volume is neither retired nor being deleted.
     pub fn is_in_use(&self) -> bool {
         self.life == Life::Present && self.state != VolumeState::Retired
     }

@@ -1,4 +1,4 @@
-//! Writes members, times and values in short forms.
+//! Compact formats for member IDs, times and hashes.
 
 use crds::MemberId;
 use jiff::Timestamp;
@@ -15,13 +15,13 @@ pub fn list<'a>(members: impl IntoIterator<Item = &'a MemberId>) -> String {
     Vec::from_iter(members.into_iter().copied().map(short)).join(",")
 }
 
-/// Returns 16 hex digits that stand for a value. Status and pods record them, so they must stay the same.
+/// Returns a hash of 16 hex digits. It is stored in status and on pods, so the algorithm must not change.
 pub fn digest(value: &impl serde::Serialize) -> String {
     let text = serde_json::to_vec(value).expect("our values are always valid JSON");
     blake3::hash(&text).to_hex()[..16].to_owned()
 }
 
-/// Writes a time to the second, in UTC. A finer one would change status more often.
+/// Formats a time in UTC, to the second. More precision would cause more status updates.
 pub fn clock(at: Timestamp) -> String {
     at.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }

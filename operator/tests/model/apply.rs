@@ -1,5 +1,4 @@
-//! Runs effects against an API server that only stores objects. Checks what the operator reads again before a
-//! write, and what it writes.
+//! Runs `apply` against a mock API server, and checks its rechecks and writes.
 
 use operator::actions::{
     Action, BackupAction, CertificateAction, Cost, Fixture, MemberAction, ObjectAction, PodAction,
@@ -152,7 +151,7 @@ fn pods(cluster: &TaskStoreCluster, is_m2_counted: bool) -> Value {
 }
 
 #[tokio::test]
-async fn voters_are_set_only_under_a_budget_that_is_closed_right_now() {
+async fn voters_change_only_under_a_pdb_that_is_currently_closed() {
     let (server, context) = serve().await;
     let (cluster, observed) = running();
     server.put(CLUSTER, json!(cluster));
@@ -198,7 +197,7 @@ async fn voters_are_set_only_under_a_budget_that_is_closed_right_now() {
 
 /// If another operator was faster or the cluster was paused, the pass drops all of its remaining actions.
 #[tokio::test]
-async fn nothing_more_is_done_once_the_cluster_has_moved() {
+async fn apply_stops_once_the_cluster_object_has_changed() {
     let (server, context) = serve().await;
     let (cluster, observed) = running();
     server.put(CLUSTER, json!(cluster));
@@ -226,7 +225,7 @@ async fn nothing_more_is_done_once_the_cluster_has_moved() {
 }
 
 #[tokio::test]
-async fn the_published_ca_is_taken_up_when_it_was_left_behind_and_a_strangers_is_not() {
+async fn a_leftover_ca_config_map_is_adopted_but_a_foreign_one_is_not() {
     let path = "/api/v1/namespaces/shop/configmaps/demo-ca";
     let left = json!({"name": "demo-ca", "labels": {"taskstore.dev/cluster": "demo"}});
     let mut copied = left.clone();
@@ -256,7 +255,7 @@ async fn the_published_ca_is_taken_up_when_it_was_left_behind_and_a_strangers_is
 }
 
 #[tokio::test]
-async fn a_store_that_was_never_initialized_gets_its_authority_anew() {
+async fn an_uninitialized_store_gets_a_new_ca_without_a_rotation() {
     let (server, context) = serve().await;
     let (mut cluster, observed) = running();
     let status = cluster.status.as_mut().unwrap();
@@ -288,7 +287,7 @@ fn trusted(server: &Server, operator: &Context) -> (Vec<String>, String) {
 }
 
 #[tokio::test]
-async fn an_authority_is_replaced_once_whoever_comes_late_and_nobody_signs_with_an_earlier_one() {
+async fn a_stale_operator_neither_repeats_a_rotation_nor_signs_with_the_old_ca() {
     let (server, one) = serve().await;
     let other = operator_at(&server).await;
     let (cluster, observed) = running();
@@ -400,7 +399,7 @@ fn one_vote() -> Cost {
 }
 
 #[tokio::test]
-async fn a_member_goes_down_only_while_all_others_are_ready_right_now() {
+async fn a_member_goes_down_only_while_all_others_are_currently_ready() {
     let (server, context) = serve().await;
     let (mut cluster, observed) = running();
     cluster.spec.image = Some("taskstore:2".into());
@@ -468,7 +467,7 @@ async fn a_member_goes_down_only_while_all_others_are_ready_right_now() {
 }
 
 #[tokio::test]
-async fn an_outdated_pod_is_deleted_only_as_it_was_seen_and_for_the_spec_that_stands() {
+async fn an_outdated_pod_is_deleted_only_if_pod_and_spec_are_unchanged() {
     let (server, context) = serve().await;
     let (cluster, observed) = running();
     let mut later = json!(cluster);
@@ -496,7 +495,7 @@ async fn an_outdated_pod_is_deleted_only_as_it_was_seen_and_for_the_spec_that_st
 }
 
 #[tokio::test]
-async fn a_survivors_volume_is_handed_on_only_when_no_other_pod_of_its_incarnation_is_left() {
+async fn a_survivors_pvc_is_reassigned_only_after_all_old_pods_are_gone() {
     let (server, context) = serve().await;
     let (mut cluster, observed) = running();
     cluster.spec.recovery.accept_unconfirmed = vec![MemberId::new(1, 1), MemberId::new(1, 2)];
@@ -545,7 +544,7 @@ async fn a_survivors_volume_is_handed_on_only_when_no_other_pod_of_its_incarnati
 }
 
 #[tokio::test]
-async fn a_pod_is_made_only_by_an_operator_that_has_seen_the_cluster_as_it_is() {
+async fn a_stale_operator_creates_no_pod() {
     let (server, context) = serve().await;
     let (cluster, observed) = running();
     let mut later = json!(cluster);
@@ -567,7 +566,7 @@ async fn a_pod_is_made_only_by_an_operator_that_has_seen_the_cluster_as_it_is() 
 }
 
 #[tokio::test]
-async fn a_pod_is_made_only_for_the_volume_that_its_member_has_always_had() {
+async fn a_pod_is_created_only_for_its_members_original_pvc() {
     let (server, context) = serve().await;
     let (cluster, observed) = running();
     server.put(CLUSTER, json!(cluster));
@@ -640,7 +639,7 @@ fn caches(backup: &crds::TaskStoreBackup) -> operator::observe::Caches {
 }
 
 #[tokio::test]
-async fn a_backup_of_no_cluster_fails_after_a_grace_and_only_once() {
+async fn a_backup_without_a_cluster_fails_once_after_the_grace_period() {
     let (server, context) = serve().await;
     let backup = backup("2026-11-25T12:00:00Z");
     let key = ("shop".to_owned(), "gone".to_owned());
@@ -667,7 +666,7 @@ async fn a_backup_of_no_cluster_fails_after_a_grace_and_only_once() {
 }
 
 #[tokio::test]
-async fn what_is_noted_of_a_backup_is_its_status_at_the_version_that_was_seen() {
+async fn a_backup_status_update_is_conditional_on_the_observed_version() {
     let (server, context) = serve().await;
     let (cluster, observed) = running();
     server.put(CLUSTER, json!(cluster));

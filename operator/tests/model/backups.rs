@@ -1,4 +1,4 @@
-//! Tests single decisions about backups: what a schedule requests, what is deleted when, and what users read.
+//! Tests individual backup decisions: scheduling, retention, log shipping and the messages that users see.
 
 use std::collections::BTreeSet;
 
@@ -52,7 +52,7 @@ fn ready(world: &World) -> (String, String, String) {
 }
 
 #[test]
-fn a_run_is_asked_for_once_whatever_was_missed() {
+fn missed_runs_produce_one_backup() {
     let rows = [
         // The columns are: now, what happened before, and the backup that is created.
         ("2026-11-18T11:59:59Z", "", ""),
@@ -89,7 +89,7 @@ fn a_run_is_asked_for_once_whatever_was_missed() {
 }
 
 #[test]
-fn the_next_run_is_when_the_operator_wakes() {
+fn the_operator_requeues_for_the_next_run() {
     let mut world = backed_up();
     let wake = |world: &World| world.think(&world.look().expect("one")).wake_at;
     assert_eq!(wake(&world), Some(at("2026-11-18T12:00:00Z")));
@@ -106,7 +106,7 @@ fn the_next_run_is_when_the_operator_wakes() {
 }
 
 #[test]
-fn an_object_goes_only_after_its_data_and_only_where_the_order_looked() {
+fn a_backup_object_is_deleted_only_after_its_data_was_pruned() {
     let lineage = |world: &World| Lineage {
         cluster_id: status(world).identity.expect("it began").cluster_id,
         incarnation: 1,
@@ -170,7 +170,7 @@ fn an_object_goes_only_after_its_data_and_only_where_the_order_looked() {
 
 /// Kubernetes stores whole seconds, so a backup that was completed right after the order seems to be older than it.
 #[test]
-fn a_backup_that_ends_while_older_ones_are_pruned_stays() {
+fn a_backup_that_completes_during_pruning_is_kept() {
     let mut world = backed_up();
     world.now += SignedDuration::from_millis(500);
     world.back_up(|policy| policy.keep.count = 1);
@@ -197,7 +197,7 @@ fn a_backup_that_ends_while_older_ones_are_pruned_stays() {
 }
 
 #[test]
-fn what_the_last_drill_restored_stays_and_all_do_while_nobody_knows_what_is_good_or_read() {
+fn retention_spares_verified_and_possibly_needed_backups() {
     let spared = r#"prune backups from m2 but {"demo-i1-202611181106"}"#;
     for (what, expected) in [
         ("", vec![spared.to_owned()]),
@@ -227,7 +227,7 @@ fn what_the_last_drill_restored_stays_and_all_do_while_nobody_knows_what_is_good
 
 /// An interrupted drill proves nothing. If it cleared an earlier failure, pruning could delete good backups.
 #[test]
-fn what_a_drill_found_to_be_wrong_stands_until_one_passes() {
+fn a_failed_restore_test_is_reported_until_one_passes() {
     let mut world = backed_up();
     world.bucket.rot = Some("a part is torn".into());
     world.tick(24 * 3_600);
@@ -257,7 +257,7 @@ fn what_a_drill_found_to_be_wrong_stands_until_one_passes() {
 }
 
 #[test]
-fn a_store_that_sleeps_lacks_no_drill() {
+fn a_hibernated_store_has_no_overdue_restore_test() {
     let mut world = backed_up();
     let reasons = |world: &World| {
         let conditions = status(world).conditions;
@@ -274,7 +274,7 @@ fn a_store_that_sleeps_lacks_no_drill() {
 }
 
 #[test]
-fn nobody_trusts_a_drill_for_longer_than_two_turns() {
+fn a_restore_test_is_overdue_after_two_intervals() {
     for (hours, reason) in [(47, "DrillPassed"), (49, "DrillOverdue")] {
         let mut world = backed_up();
         world.now += SignedDuration::from_hours(hours);
@@ -319,7 +319,7 @@ fn a_new_destination_gets_its_first_backup_at_once() {
 /// Backups outlive their cluster. A backup that failed for an earlier cluster of the same name does not count as
 /// an attempt for the new one.
 #[test]
-fn a_cluster_that_is_made_again_gets_its_first_backup_at_once() {
+fn a_recreated_cluster_gets_its_first_backup_at_once() {
     for (born, expected) in [("2026-01-01T00:00:00Z", 0), ("2036-01-01T00:00:00Z", 1)] {
         let mut world = World::at_rest(3);
         world.create_backup("demo-i1-202611181000");
@@ -343,7 +343,7 @@ fn a_cluster_that_is_made_again_gets_its_first_backup_at_once() {
 }
 
 #[test]
-fn only_the_newest_failed_runs_are_kept_to_be_read() {
+fn only_the_newest_failed_runs_are_kept() {
     let mut world = backed_up();
     world.create_backup("by-hand");
     world.run();
@@ -361,7 +361,7 @@ fn only_the_newest_failed_runs_are_kept_to_be_read() {
 }
 
 #[test]
-fn people_read_what_is_wrong_with_the_log_and_nothing_of_a_short_break() {
+fn shipping_errors_are_reported_but_short_interruptions_are_not() {
     let mut world = backed_up();
     let hear = |world: &mut World, heard: Heard<Shipped>| {
         let order = world.objects.backups.orders.shipping.as_mut();
@@ -413,7 +413,7 @@ fn people_read_what_is_wrong_with_the_log_and_nothing_of_a_short_break() {
 
 /// Before the log can be shipped, a member may have to write a whole backup.
 #[test]
-fn a_log_that_is_not_shipped_yet_keeps_a_store_from_going_back() {
+fn an_in_place_restore_waits_for_the_base_backup() {
     let mut world = backed_up();
     let order = world.objects.backups.orders.shipping.as_mut();
     order.expect("it was given").heard = Heard::News(Shipped {
@@ -457,7 +457,7 @@ fn shippers(world: &mut World, minutes: i64) -> Vec<(String, MemberId)> {
 }
 
 #[test]
-fn whoever_cannot_ship_the_log_gives_way_to_a_follower_that_can() {
+fn a_failing_shipper_is_replaced_by_another_follower() {
     let mut world = backed_up();
     let [second, third] = [2, 3].map(|number| MemberId::new(1, number));
     world.bucket.refuses.insert(second);
@@ -471,7 +471,7 @@ fn whoever_cannot_ship_the_log_gives_way_to_a_follower_that_can() {
 
 /// The bucket does not show what it lacks, so the operator must notice that the shipper is behind.
 #[test]
-fn whoever_ships_the_log_and_is_behind_gives_way_to_a_follower_that_is_not() {
+fn a_lagging_shipper_is_replaced_by_another_follower() {
     let mut world = backed_up();
     let [second, third] = [2, 3].map(|number| MemberId::new(1, number));
     let shippers = |world: &mut World, slow: &[MemberId], seconds: i64| {
@@ -492,7 +492,7 @@ fn whoever_ships_the_log_and_is_behind_gives_way_to_a_follower_that_is_not() {
 }
 
 #[test]
-fn whoever_ships_the_log_hears_of_a_new_bound() {
+fn the_shipper_gets_a_changed_rate_limit() {
     let mut world = backed_up();
     world.back_up(|policy| policy.bytes_per_second_max = Some(Quantity("1Mi".into())));
     assert_eq!(actions(&world), ["ship log from m2"]);
@@ -521,7 +521,7 @@ fn the_leader_ships_the_log_where_no_follower_can() {
 
 /// The operator ends after recording the next shipper, but before telling any member.
 #[test]
-fn an_operator_that_ends_while_the_shipper_changes_leaves_one() {
+fn an_operator_crash_during_a_shipper_change_leaves_one_shipper() {
     let mut world = backed_up();
     let [second, third] = [2, 3].map(|number| MemberId::new(1, number));
     world.bucket.refuses.insert(second);
@@ -539,7 +539,7 @@ fn an_operator_that_ends_while_the_shipper_changes_leaves_one() {
 
 /// The extra member could not be reached when another one took its place.
 #[test]
-fn whoever_ships_the_log_beside_another_is_told_to_stop_within_a_day() {
+fn a_duplicate_shipper_is_stopped_within_a_day() {
     let mut world = backed_up();
     let [second, third] = [2, 3].map(|number| MemberId::new(1, number));
     world.bucket.shippers.insert(third);
@@ -550,9 +550,9 @@ fn whoever_ships_the_log_beside_another_is_told_to_stop_within_a_day() {
     }
 }
 
-/// A restore in place before that would lose data that is not in the bucket yet.
+/// An earlier in-place restore would lose data that is not in the bucket yet.
 #[test]
-fn no_store_goes_back_before_whoever_ships_next_has_proven_that_it_can() {
+fn an_in_place_restore_waits_until_a_new_shipper_works() {
     let mut world = backed_up();
     world.bucket.refuses.insert(MemberId::new(1, 2));
     world.go_back("noon", |order| order.safety_backup = false);
@@ -568,7 +568,7 @@ fn no_store_goes_back_before_whoever_ships_next_has_proven_that_it_can() {
 
 /// Members reach the bucket over different routes, and may have different rights.
 #[test]
-fn a_right_that_one_member_lacks_fails_no_backup() {
+fn a_permission_missing_on_one_member_fails_no_backup() {
     let mut world = World::at_rest(3);
     world.back_up(|policy| policy.log_shipping = false);
     let second = MemberId::new(1, 2);
@@ -601,7 +601,7 @@ fn a_bucket_that_is_down_for_all_causes_few_writes() {
 
 /// Neither the next shipper nor the next operator knows about the gap, so status must keep it.
 #[test]
-fn a_gap_in_the_log_stands_until_no_restore_goes_back_that_far() {
+fn a_log_gap_is_reported_until_it_leaves_the_recovery_window() {
     let mut world = backed_up();
     let before = world.now;
     world.tick(600);
@@ -658,7 +658,7 @@ fn progress_within_a_step_writes_nothing() {
 
 /// GitOps tools create a deleted object again. A user who expects a new backup must read that this one is old.
 #[test]
-fn a_backup_that_is_applied_again_shows_what_is_in_the_bucket() {
+fn a_reapplied_backup_shows_what_is_in_the_bucket() {
     let mut world = backed_up();
     world.create_backup("from-git");
     world.run();
@@ -694,7 +694,7 @@ fn a_backup_that_is_applied_again_shows_what_is_in_the_bucket() {
 
 /// An invalid schedule that an API server has accepted must stop only the scheduled backups.
 #[test]
-fn a_schedule_that_cannot_be_stops_no_care_for_the_cluster() {
+fn an_invalid_schedule_does_not_stop_reconciliation() {
     for (schedule, zone, field) in [
         ("0 25 * * *", "UTC", "spec.backup.schedule"),
         ("0 3 30 2 *", "UTC", "spec.backup.schedule"),
@@ -722,7 +722,7 @@ fn a_schedule_that_cannot_be_stops_no_care_for_the_cluster() {
 
 /// `kubectl wait` must have a reason to show.
 #[test]
-fn a_backup_says_that_its_cluster_sleeps() {
+fn a_backup_reports_that_its_cluster_is_hibernated() {
     let mut world = backed_up();
     world.edit(|cluster| cluster.spec.hibernated = true);
     world.run();
@@ -742,7 +742,7 @@ fn a_backup_says_that_its_cluster_sleeps() {
 
 /// In the bucket alone, the previous backup would appear to be the newest.
 #[test]
-fn a_newest_backup_that_is_gone_from_the_bucket_fails_the_drill() {
+fn a_missing_newest_backup_fails_the_restore_test() {
     let mut world = backed_up();
     let first = world.objects.backups.objects.values().next();
     assert!(first.expect("it was made").status.verified_at.is_some());
@@ -764,7 +764,7 @@ fn a_newest_backup_that_is_gone_from_the_bucket_fails_the_drill() {
 
 /// No log segment names the next one, so only the member that shipped the last segment knows that it existed.
 #[test]
-fn a_log_whose_end_is_gone_from_the_bucket_fails_the_drill() {
+fn a_truncated_log_fails_the_restore_test() {
     let mut world = backed_up();
     world.tick(8 * 24 * 3_600);
     for _ in 0..20 {
@@ -786,9 +786,9 @@ fn a_log_whose_end_is_gone_from_the_bucket_fails_the_drill() {
     );
 }
 
-/// Nothing else may wait for a drill that finds no room.
+/// A restore test whose pod is rejected must not block anything else.
 #[test]
-fn a_drill_whose_pod_is_refused_is_tried_again_after_an_hour() {
+fn a_rejected_restore_test_pod_is_retried_after_an_hour() {
     let mut world = World::at_rest(3);
     world.bucket.has_no_room_for_drills = true;
     world.schedule_backups("0 12 * * *");

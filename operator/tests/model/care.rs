@@ -1,4 +1,4 @@
-//! Lets an operator look after a store, with an API server that stores objects and members that do not answer.
+//! Runs whole reconciles against a mock API server, with unreachable members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -336,7 +336,7 @@ fn certificates_in(pem: &Value) -> usize {
 }
 
 #[tokio::test]
-async fn what_somebody_has_tidied_up_comes_back_and_a_store_at_rest_reads_no_secret() {
+async fn deleted_objects_are_recreated_and_an_idle_store_reads_no_secret() {
     let server = Server::with_store();
     let operator = server.operator().await;
     server.settle(&operator).await;
@@ -369,7 +369,7 @@ async fn what_somebody_has_tidied_up_comes_back_and_a_store_at_rest_reads_no_sec
 }
 
 #[tokio::test]
-async fn when_the_key_of_the_ca_is_lost_certificates_stay_until_all_trust_the_next_one() {
+async fn after_a_lost_ca_key_certificates_stay_until_all_trust_the_new_ca() {
     let server = Server::with_store();
     server.settle(&server.operator().await).await;
     let (all, own) = (server.names(), format!("{CORE}/secrets/demo-1-1-tls"));
@@ -427,7 +427,7 @@ async fn when_all_secrets_are_lost_the_published_ca_stays_trusted_while_members_
 }
 
 #[tokio::test]
-async fn a_spec_that_is_refused_waits_and_a_lost_pod_comes_back_as_it_was() {
+async fn a_lost_pod_is_recreated_from_the_accepted_spec() {
     let server = Server::with_store();
     server.settle(&server.operator().await).await;
     let before = server.get(&format!("{CORE}/pods/demo-1-1"));
@@ -454,7 +454,7 @@ async fn a_spec_that_is_refused_waits_and_a_lost_pod_comes_back_as_it_was() {
 }
 
 #[tokio::test]
-async fn an_image_that_a_policy_forbids_is_named_and_a_lost_pod_comes_back_with_the_last_one() {
+async fn a_forbidden_image_is_reported_and_a_lost_pod_keeps_the_previous_one() {
     let app = |image| json!({"spec": {"containers": [{"name": "app", "image": image}]}});
     for (field, good, wrong) in [
         ("image", Value::Null, json!(WRONG_IMAGE)),
@@ -478,7 +478,7 @@ async fn an_image_that_a_policy_forbids_is_named_and_a_lost_pod_comes_back_with_
 }
 
 #[tokio::test]
-async fn resources_are_taken_up_only_if_the_quota_has_room_for_all_members() {
+async fn resources_are_accepted_only_if_the_quota_fits_all_members() {
     let asking = |memory: u64| json!({"requests": {"memory": format!("{memory}Gi")}});
     // With 5Gi, two members would get their new pods and the third would not.
     for (quota, raised, fits) in [(4, 3, false), (5, 2, false), (6, 2, true)] {
@@ -509,7 +509,7 @@ async fn resources_are_taken_up_only_if_the_quota_has_room_for_all_members() {
 }
 
 #[tokio::test]
-async fn a_pause_counts_in_a_spec_that_breaks_a_rule() {
+async fn pause_applies_even_in_an_invalid_spec() {
     let server = Server::with_store();
     let operator = server.operator().await;
     server.settle(&operator).await;
@@ -522,7 +522,7 @@ async fn a_pause_counts_in_a_spec_that_breaks_a_rule() {
 }
 
 #[tokio::test]
-async fn what_users_note_on_the_published_ca_and_on_secrets_stays_and_costs_no_reading() {
+async fn user_metadata_on_the_ca_and_secrets_is_kept_without_extra_reads() {
     let server = Server::with_store();
     let operator = server.operator().await;
     server.settle(&operator).await;
@@ -550,7 +550,7 @@ async fn what_users_note_on_the_published_ca_and_on_secrets_stays_and_costs_no_r
 }
 
 #[tokio::test]
-async fn the_published_ca_goes_with_its_cluster_and_a_copy_elsewhere_stays() {
+async fn the_published_ca_is_deleted_with_its_cluster_but_copies_are_kept() {
     let server = Server::with_store();
     let operator = server.operator().await;
     server.settle(&operator).await;

@@ -1,4 +1,4 @@
-//! Begins stores with volumes that came back under other claims.
+//! Tests recovery from restored PVCs (`spec.recovery.fromClaims`).
 
 use crds::cluster::VolumePolicy;
 use crds::conditions::get;
@@ -44,7 +44,7 @@ fn has_begun(world: &World, claims: &[String]) {
 }
 
 #[test]
-fn a_store_begins_with_the_furthest_of_the_named_claims() {
+fn recovery_uses_the_pvc_with_the_most_recent_log() {
     let mut world = World::at_rest(3);
     let claims = world.come_back(false);
     for disk in world.disks.values_mut() {
@@ -62,7 +62,7 @@ fn a_store_begins_with_the_furthest_of_the_named_claims() {
 }
 
 #[test]
-fn status_says_how_to_go_on_from_claims_that_a_backup_tool_has_restored() {
+fn status_suggests_from_claims_for_pvcs_restored_by_a_backup_tool() {
     let mut world = World::at_rest(3);
     let claims = world.come_back(true);
     create(&mut world, &[]);
@@ -78,7 +78,7 @@ fn status_says_how_to_go_on_from_claims_that_a_backup_tool_has_restored() {
 
 /// Without a quorum nobody can adopt the store. The user can go on with what is left.
 #[test]
-fn a_store_begins_with_the_only_volume_that_is_left() {
+fn recovery_works_from_a_single_remaining_volume() {
     let mut world = World::at_rest(3);
     world.delete_cluster();
     world.run();
@@ -95,7 +95,7 @@ fn a_store_begins_with_the_only_volume_that_is_left() {
 }
 
 #[test]
-fn status_says_that_a_store_has_begun_without_a_claim() {
+fn status_reports_a_listed_pvc_that_was_not_used() {
     let mut world = World::at_rest(3);
     world.edit(|cluster| cluster.spec.recovery.from_claims = vec!["late".into()]);
     world.run();
@@ -108,7 +108,7 @@ fn status_says_that_a_store_has_begun_without_a_claim() {
 
 /// A GitOps tool applies the spec again. The store has gone on, and the claims hold less than its volumes.
 #[test]
-fn a_cluster_that_is_created_again_with_the_same_claims_adopts_its_store() {
+fn a_cluster_recreated_with_the_same_from_claims_adopts_its_store() {
     let mut world = World::at_rest(3);
     let claims = world.come_back(false);
     create(&mut world, &claims);
@@ -130,7 +130,7 @@ fn a_cluster_that_is_created_again_with_the_same_claims_adopts_its_store() {
 }
 
 #[test]
-fn a_claim_that_cannot_be_used_is_left_out_only_by_the_user() {
+fn an_unusable_pvc_blocks_recovery_until_the_user_removes_it() {
     let mut world = World::at_rest(3);
     let claims = world.come_back(false);
     let volume = world.unlabelled["demo-1-2"].uid.clone();
@@ -149,7 +149,7 @@ fn a_claim_that_cannot_be_used_is_left_out_only_by_the_user() {
 }
 
 #[test]
-fn nothing_begins_while_it_is_open_which_store_is_meant() {
+fn recovery_waits_while_the_store_is_ambiguous() {
     let mut world = World::at_rest(3);
     let claims = world.come_back(true);
     create(&mut world, &claims[..2]);

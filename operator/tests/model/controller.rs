@@ -1,4 +1,4 @@
-//! Runs the controller before an API server that answers lists, and holds one of them back.
+//! Runs the controller against a mock API server that delays one list.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use crate::world::{World, server};
 
 #[tokio::test]
-async fn passes_wait_for_every_cache_but_those_of_config_maps_and_nodes() {
+async fn reconciles_wait_for_all_caches_except_config_maps_and_nodes() {
     let needed = "taskstoreclusters pods persistentvolumeclaims services serviceaccounts poddisruptionbudgets \
                   taskstorebackups taskstorerestores";
     for slow in needed.split_whitespace() {

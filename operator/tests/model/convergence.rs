@@ -131,7 +131,7 @@ fn a_replacement_of_a_leader_that_still_votes_killed_at_every_effect_ends_the_sa
 /// Kills the operator after every effect of a replacement, and then lets the lost member come back. It either
 /// keeps its place or has lost it for good. In both cases there are three voters with one volume each.
 #[test]
-fn a_member_that_comes_back_at_any_moment_of_its_replacement_leaves_three_voters() {
+fn a_member_that_returns_at_any_point_of_its_replacement_leaves_three_voters() {
     let mut kept = 0;
     let mut given = 0;
     for pass in 0..16 {
@@ -174,7 +174,7 @@ fn an_adoption_killed_at_every_effect_ends_the_same() {
 }
 
 #[test]
-fn a_begin_with_claims_that_came_back_killed_at_every_effect_ends_the_same() {
+fn a_recovery_from_pvcs_killed_at_every_effect_ends_the_same() {
     survives_every_kill(|world| {
         let claims = world.come_back(false);
         world.create(3, VolumePolicy::Retain, VolumePolicy::Retain);
@@ -237,7 +237,7 @@ fn set_cpu(cluster: &mut TaskStoreCluster, cpus: &str) {
 /// Kills the operator after every effect of a bootstrap, and then deletes a founder's volume. The world fails the
 /// run if that volume is created or formatted again for a member that has joined the configuration.
 #[test]
-fn a_founder_whose_volume_goes_at_any_moment_never_votes_on_a_new_one() {
+fn a_founder_that_loses_its_volume_never_votes_on_a_new_one() {
     let founder = MemberId::new(1, 2);
     let mut lost = 0;
     for pass in 0..16 {
@@ -594,7 +594,7 @@ fn random_run(seed: u64) -> (usize, usize) {
 }
 
 #[test]
-fn random_trouble_and_a_second_operator_end_in_the_wanted_size_at_rest() {
+fn random_faults_and_a_second_operator_converge_to_the_desired_size() {
     if let Ok(seed) = std::env::var("SEED") {
         random_run(seed.parse().expect("SEED is a number"));
         return;

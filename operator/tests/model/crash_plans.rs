@@ -1,9 +1,9 @@
-//! Runs every story with one fault at each of its effects. Each run must end like the story without faults, and
-//! then write nothing.
+//! Runs every scenario with one fault at each of its effects. Each run must end like the fault-free one, and then write
+//! nothing.
 //!
-//! `TASKSTORE_TRIALS=all` covers all combinations instead of a sample. The last line sums up. A failed run is reported with its story,
+//! `TASKSTORE_TRIALS=all` covers all combinations instead of a sample. A failed run is reported with its scenario,
 //! effect and fault. `ONLY="scale 3 to 5" cargo test -p taskstore-operator --test model crash_plans` runs a single
-//! story.
+//! scenario.
 
 use std::collections::BTreeSet;
 
@@ -112,7 +112,7 @@ fn templates(world: &World) -> BTreeSet<(String, String, String)> {
 }
 
 #[test]
-fn every_story_survives_every_trouble_at_every_effect() {
+fn every_scenario_survives_every_fault_at_every_effect() {
     let stories = chosen();
     let told: Vec<Told> = stories.iter().map(|story| Told::of(story)).collect();
     let possible: Vec<(usize, usize, Trouble)> = told

@@ -150,7 +150,7 @@ fn every_node_is_drained_in_the_middle_of_every_change() {
 
 /// The new member's pod was deleted against the disruption budget, and its volume is tied to the cordoned node.
 #[test]
-fn a_new_member_whose_node_takes_nobody_before_it_joined_gives_way() {
+fn a_new_member_pinned_to_a_cordoned_node_is_replaced() {
     let mut world = World::at_rest(3);
     resize::<5>(&mut world);
     let node = loop {
@@ -173,7 +173,7 @@ fn a_new_member_whose_node_takes_nobody_before_it_joined_gives_way() {
 
 /// The leader moves to a node that is not cordoned, and stays if there is none.
 #[test]
-fn a_leader_leaves_a_cordoned_node_and_does_not_wander() {
+fn leadership_leaves_a_cordoned_node_and_does_not_flap() {
     for (closed, leads) in [(&[1][..], 2), (&[1, 2], 3), (&[2, 3], 1), (&[1, 2, 3], 1)] {
         let mut world = World::at_rest(3);
         assert_eq!(world.raft.leader, Some(m(1)));
@@ -188,7 +188,7 @@ fn a_leader_leaves_a_cordoned_node_and_does_not_wander() {
 
 /// The end of the member's pod is never confirmed, and the pod may come back with its node.
 #[test]
-fn a_member_that_leaves_while_its_node_is_gone_keeps_no_certificate() {
+fn a_removed_member_on_a_dead_node_loses_its_certificate() {
     let mut world = World::at_rest(5);
     let node = world.objects.pod_of(m(3)).and_then(|pod| pod.node.clone());
     world.kill_node(&node.expect("it runs on a node"));

@@ -51,7 +51,7 @@ fn of_cluster(world: &World) -> Health {
 }
 
 #[test]
-fn a_cluster_is_healthy_once_it_is_as_it_was_asked_to_be() {
+fn a_cluster_is_healthy_once_it_matches_its_spec() {
     let mut world = World::at_rest(3);
     assert_eq!(of_cluster(&world), Health::Current);
 

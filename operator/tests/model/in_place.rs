@@ -1,5 +1,4 @@
-//! Restores a store in place. At every moment, deletes the order, loses the status, or deletes and recreates the
-//! cluster.
+//! Tests in-place restores, deleting the restore, losing the status or recreating the cluster at every step.
 
 use crate::world::{World, m};
 use crds::MemberId;
@@ -59,7 +58,7 @@ fn has_gone_back(world: &World) -> bool {
 }
 
 #[test]
-fn an_order_that_is_deleted_before_anything_stops_leaves_the_store_as_it_was() {
+fn a_restore_deleted_before_the_cutover_leaves_the_store_unchanged() {
     let (mut taken_back, mut seen_through) = (0, 0);
     for passes in 0..PASSES {
         let at = format!("after {passes} passes");
@@ -102,7 +101,7 @@ fn run_asking(world: &mut World) -> bool {
 /// Volumes and pods identify the store. Only between two label changes this is ambiguous, and the operator asks
 /// the user.
 #[test]
-fn a_status_that_is_lost_on_the_way_costs_nothing() {
+fn losing_the_status_during_a_restore_loses_no_data() {
     let mut asked = 0;
     for passes in 0..PASSES {
         let at = format!("after {passes} passes");
@@ -119,7 +118,7 @@ fn a_status_that_is_lost_on_the_way_costs_nothing() {
 /// The volumes are kept, and the next cluster of the same name adopts them, either in the old state or in the
 /// restored one.
 #[test]
-fn a_cluster_that_is_deleted_on_the_way_leaves_a_whole_store_behind() {
+fn a_cluster_deleted_during_a_restore_leaves_a_complete_store() {
     let (mut as_it_was, mut asked) = (0, 0);
     for passes in 0..PASSES {
         let at = format!("after {passes} passes");
@@ -140,7 +139,7 @@ fn a_cluster_that_is_deleted_on_the_way_leaves_a_whole_store_behind() {
 }
 
 #[test]
-fn an_order_that_is_applied_again_at_any_moment_is_carried_out_once() {
+fn a_restore_reapplied_at_any_step_runs_once() {
     for passes in 0..PASSES {
         let at = format!("after {passes} passes");
         let mut world = going_back(passes);
@@ -156,7 +155,7 @@ fn an_order_that_is_applied_again_at_any_moment_is_carried_out_once() {
 }
 
 #[test]
-fn only_the_same_order_is_shown_as_done_when_it_is_applied_again() {
+fn only_an_identical_reapplied_restore_is_reported_as_done() {
     let mut world = going_back(0);
     world.run();
     let was = voters(&world);
@@ -187,7 +186,7 @@ fn only_the_same_order_is_shown_as_done_when_it_is_applied_again() {
 
 /// Without a log after the newest backup, a later target time would silently become the time of that backup.
 #[test]
-fn a_store_that_serves_does_not_go_back_further_than_it_was_told_to() {
+fn a_target_time_past_the_end_of_the_bucket_is_rejected_while_serving() {
     let mut world = going_back(0);
     world.restores.clear();
     world.bucket.is_end = true;
@@ -207,7 +206,7 @@ fn a_store_that_serves_does_not_go_back_further_than_it_was_told_to() {
 }
 
 #[test]
-fn an_operation_names_its_order_and_one_of_an_earlier_operator_goes_on() {
+fn an_operation_records_its_restore_and_an_older_operators_continues() {
     for is_earlier in [false, true] {
         let mut world = going_back(3);
         let mut status = serde_json::json!(world.cluster.clone().unwrap().status);

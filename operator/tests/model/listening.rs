@@ -1,4 +1,4 @@
-//! Starts an operator that has just become the leader, with an API server that holds a store at rest.
+//! Tests an operator that has just become leader, against a mock API server with a settled store.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -113,7 +113,7 @@ async fn begun(cluster: &TaskStoreCluster, has_authority: bool) -> (Server, Arc<
 }
 
 #[tokio::test]
-async fn whoever_begins_to_lead_writes_nothing_before_each_member_was_tried() {
+async fn a_new_leader_writes_nothing_before_trying_each_member() {
     let cluster = Arc::new(World::at_rest(3).cluster.unwrap());
     let (server, context, caches) = begun(&cluster, true).await;
     let pass = async || {
@@ -131,7 +131,7 @@ async fn whoever_begins_to_lead_writes_nothing_before_each_member_was_tried() {
 /// The last member may report after the operator has read all reports, but before it checks whether all members
 /// have reported.
 #[tokio::test]
-async fn what_members_said_after_the_look_at_them_is_waited_for() {
+async fn reports_that_arrive_after_the_snapshot_are_awaited() {
     let cluster = Arc::new(World::at_rest(3).cluster.unwrap());
     let (_, context, caches) = begun(&cluster, true).await;
     let key = key(&cluster);
@@ -157,7 +157,7 @@ async fn what_members_said_after_the_look_at_them_is_waited_for() {
 }
 
 #[tokio::test]
-async fn for_a_cluster_that_is_being_deleted_nothing_is_made_to_listen_with() {
+async fn a_terminating_cluster_gets_no_certificate_for_streams() {
     let mut cluster = World::at_rest(3).cluster.unwrap();
     cluster.metadata.deletion_timestamp = Some(Time(jiff::Timestamp::now()));
     let (server, context, caches) = begun(&cluster, false).await;

@@ -1,5 +1,5 @@
-//! Tests the operator's decisions and effects on a model of Kubernetes and Raft: see `world`. All tests are one
-//! program, so that the model is compiled once.
+//! Tests the operator against a model of Kubernetes and Raft (`world`). All tests are one binary, so that the model is
+//! compiled once.
 
 mod apply;
 mod backups;

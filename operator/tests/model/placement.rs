@@ -1,5 +1,5 @@
-//! Where members may run: a successor finds a node, other versions of Kubernetes get along, and pods of an earlier
-//! operator stay as they are.
+//! Tests scheduling: replacements find a node, older Kubernetes versions work, and an operator upgrade leaves pods
+//! alone.
 
 use operator::actions::{Action, PodAction};
 use std::collections::BTreeSet;
@@ -89,7 +89,7 @@ fn status_says_that_a_node_is_missing() {
 }
 
 #[test]
-fn before_kubernetes_1_32_another_image_of_a_sidecar_takes_another_pod() {
+fn before_kubernetes_1_32_a_sidecar_image_change_recreates_the_pod() {
     let mut world = World::at_rest(3);
     world.set_template("app:1", "work");
     world.objects.old_nodes = ["n1", "n2", "n3", "n4"].map(String::from).into();
@@ -119,7 +119,7 @@ fn before_kubernetes_1_32_another_image_of_a_sidecar_takes_another_pod() {
 }
 
 #[test]
-fn status_says_what_a_volume_for_one_pod_needs() {
+fn status_explains_read_write_once_pod_on_old_nodes() {
     let mut world = World::at_rest(3);
     world.edit(|cluster| cluster.spec.storage.access_mode = AccessMode::ReadWriteOncePod);
     world.pod_mut(m(2)).trouble = Some(Trouble::Container("CrashLoopBackOff: back-off 10s".into()));

@@ -46,12 +46,12 @@ fn until(world: &mut World, is_last: impl Fn(&Action) -> bool) -> Action {
 }
 
 #[test]
-fn a_cluster_at_rest_has_nothing_to_do() {
+fn a_settled_cluster_has_nothing_to_do() {
     assert_eq!(decided(&World::at_rest(3)), (vec![], vec![]));
 }
 
 #[test]
-fn a_founder_that_has_not_looked_at_its_volume_yet_is_not_taken_for_stamped() {
+fn a_founder_that_has_not_read_its_volume_is_not_marked_formatted() {
     let mut world = World::new();
     world.create(3, VolumePolicy::Retain, VolumePolicy::Retain);
     until(&mut world, |action| {
@@ -156,7 +156,7 @@ fn change_half(world: &mut World) {
 }
 
 #[test]
-fn a_replacement_that_lost_its_leader_half_way_through_the_change_is_finished_by_the_next() {
+fn the_next_leader_completes_an_interrupted_joint_change() {
     let mut world = World::at_rest(3);
     world.lose_volume(m(2));
     world.run();
@@ -180,7 +180,7 @@ fn a_replacement_that_lost_its_leader_half_way_through_the_change_is_finished_by
 }
 
 #[test]
-fn one_that_is_elected_half_way_through_its_removal_hands_over_before_it_goes() {
+fn a_member_elected_during_its_removal_transfers_leadership_first() {
     let mut world = World::at_rest(5);
     world.edit(|cluster| cluster.spec.replicas = 3);
     change_half(&mut world);
@@ -219,7 +219,7 @@ fn after_an_hour_of(health: Health) -> Option<OperationKind> {
 }
 
 #[test]
-fn a_voter_is_replaced_when_its_leader_cannot_reach_it_and_not_when_it_does_not_know() {
+fn an_unreachable_voter_is_replaced_but_an_unknown_one_is_not() {
     assert_eq!(
         after_an_hour_of(Health::Unreachable),
         Some(OperationKind::Replace)
@@ -237,7 +237,7 @@ fn is_any_lost(world: &World) -> bool {
 
 /// Nobody observes members during a pause: a lost member may have come back, and be gone again for only a moment.
 #[test]
-fn after_a_pause_the_time_of_who_is_lost_begins_anew() {
+fn the_loss_timer_restarts_after_a_pause() {
     let mut world = World::at_rest(3);
     world.kill_node("n2");
     world.run();
@@ -255,7 +255,7 @@ fn after_a_pause_the_time_of_who_is_lost_begins_anew() {
 }
 
 #[test]
-fn without_a_leader_nobody_is_lost_and_the_time_begins_anew_with_its_word() {
+fn the_loss_timer_runs_only_while_there_is_a_leader() {
     let mut world = World::at_rest(3);
     world.kill_node("n2");
     world.run();
@@ -281,7 +281,7 @@ fn without_a_leader_nobody_is_lost_and_the_time_begins_anew_with_its_word() {
 }
 
 #[test]
-fn volumes_of_an_earlier_cluster_of_this_name_do_not_go_with_it() {
+fn pvcs_of_a_previous_cluster_are_not_owned_by_this_one() {
     let mut world = World::at_rest(1);
     let mut set_aside = world.objects.volume_of(m(1)).expect("it has one").clone();
     set_aside.name = "demo-1-9".into();
@@ -359,7 +359,7 @@ fn the_youngest_is_the_one_with_the_highest_number() {
 }
 
 #[test]
-fn voters_are_not_set_while_an_eviction_that_was_granted_is_under_way() {
+fn voters_do_not_change_during_an_admitted_eviction() {
     let mut world = World::at_rest(5);
     world.edit(|cluster| cluster.spec.replicas = 3);
     until(&mut world, |action| {
@@ -378,7 +378,7 @@ fn decided_step(world: &World) -> (Vec<Action>, Vec<Waiting>) {
 }
 
 #[test]
-fn a_leader_that_reaches_no_quorum_is_not_believed() {
+fn a_leader_without_a_quorum_is_ignored() {
     let mut world = World::at_rest(3);
     world.edit(|cluster| cluster.spec.replicas = 1);
     let mut seen = world.look().unwrap();
@@ -421,7 +421,7 @@ fn a_deposed_leader_with_an_older_configuration_retires_nothing() {
 }
 
 #[test]
-fn an_empty_status_is_not_taken_for_a_new_cluster_while_nobody_leads() {
+fn an_empty_status_without_a_leader_does_not_start_a_new_cluster() {
     let mut world = World::at_rest(3);
     for number in 1..=3 {
         world.pod_mut(m(number)).life = Life::Deleting;
@@ -438,7 +438,7 @@ fn an_empty_status_is_not_taken_for_a_new_cluster_while_nobody_leads() {
 }
 
 #[test]
-fn a_budget_that_was_opened_behind_the_cache_stops_a_change_of_voters() {
+fn a_pdb_reopened_behind_the_cache_stops_a_voter_change() {
     let mut world = World::at_rest(3);
     world.edit(|cluster| cluster.spec.replicas = 5);
     let promotion = until(&mut world, |action| {
@@ -454,7 +454,7 @@ fn a_budget_that_was_opened_behind_the_cache_stops_a_change_of_voters() {
 }
 
 #[test]
-fn a_budget_stays_closed_while_its_status_counts_a_member_that_left() {
+fn the_pdb_stays_closed_while_its_status_counts_a_removed_member() {
     let mut world = World::at_rest(3);
     let seen = world.look().expect("there is a cluster");
     let closed = Action::Object(ObjectAction::SetBudget {
@@ -497,7 +497,7 @@ fn an_operation_wakes_the_operator_when_it_becomes_overdue() {
 }
 
 #[test]
-fn a_scale_out_that_is_taken_back_looks_for_learners_that_were_just_ordered() {
+fn a_cancelled_scale_out_checks_for_just_added_learners() {
     let mut world = World::at_rest(3);
     world.edit(|cluster| cluster.spec.replicas = 5);
     let order = until(&mut world, |action| {
@@ -517,7 +517,7 @@ fn a_scale_out_that_is_taken_back_looks_for_learners_that_were_just_ordered() {
 }
 
 #[test]
-fn a_learner_that_was_let_go_is_not_added_again_under_its_id() {
+fn a_removed_learner_never_rejoins_under_its_id() {
     let mut world = World::at_rest(3);
     world.edit(|cluster| cluster.spec.replicas = 5);
     world.raft.slow.insert(m(5));
@@ -561,7 +561,7 @@ fn a_newer_renderer_alone_makes_no_pod_outdated() {
 }
 
 #[test]
-fn a_store_is_not_settled_in_the_pass_that_does_what_the_spec_asks_for() {
+fn a_store_is_not_settled_in_the_reconcile_that_applies_a_change() {
     let edits: [fn(&mut TaskStoreCluster); 2] = [
         |cluster| cluster.spec.storage.size = Quantity("20Gi".into()),
         |cluster| cluster.spec.fenced = vec![m(2)],
@@ -579,7 +579,7 @@ fn a_store_is_not_settled_in_the_pass_that_does_what_the_spec_asks_for() {
 }
 
 #[test]
-fn a_fence_for_an_id_that_no_member_has_is_told_and_holds_up_nothing() {
+fn fencing_an_unknown_id_is_reported_and_blocks_nothing() {
     let mut world = World::at_rest(3);
     world.edit(|cluster| {
         cluster.spec.fenced = vec![m(1), MemberId(2)];
@@ -605,7 +605,7 @@ fn a_fence_for_an_id_that_no_member_has_is_told_and_holds_up_nothing() {
 }
 
 #[test]
-fn a_member_takes_its_turn_only_when_that_is_recorded_and_the_budget_closed() {
+fn a_member_restarts_only_once_that_is_recorded_and_the_pdb_is_closed() {
     let mut world = World::at_rest(3);
     world.edit(|cluster| cluster.spec.image = Some("taskstore:2".into()));
     let seen = world.look().unwrap();
@@ -618,7 +618,7 @@ fn a_member_takes_its_turn_only_when_that_is_recorded_and_the_budget_closed() {
 }
 
 #[test]
-fn nobody_takes_a_turn_while_the_container_before_still_has_the_old_image() {
+fn a_rollout_waits_while_the_previous_container_has_the_old_image() {
     let mut world = World::at_rest(3);
     world.edit(|cluster| cluster.spec.image = Some("taskstore:2".into()));
     let change = until(&mut world, is_change);
@@ -633,7 +633,7 @@ fn nobody_takes_a_turn_while_the_container_before_still_has_the_old_image() {
 }
 
 #[test]
-fn a_member_that_hangs_is_changed_although_nobody_leads() {
+fn a_hung_member_is_updated_even_without_a_leader() {
     let mut world = World::at_rest(1);
     world.edit(|cluster| cluster.spec.image = Some("taskstore:2".into()));
     world.pod_mut(m(1)).ready = false;
@@ -650,7 +650,7 @@ fn a_member_that_hangs_is_changed_although_nobody_leads() {
 }
 
 #[test]
-fn a_leader_hands_over_to_a_caught_up_member_before_its_turn() {
+fn the_leader_transfers_to_a_caught_up_member_before_its_restart() {
     let mut world = World::at_rest(3);
     world.edit(|cluster| cluster.spec.image = Some("taskstore:2".into()));
     let change = until(&mut world, |action| {

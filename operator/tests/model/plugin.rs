@@ -20,7 +20,7 @@ fn planned(world: &World) -> String {
 }
 
 #[test]
-fn a_plan_says_what_is_recorded_done_and_waited_for() {
+fn plan_shows_status_changes_actions_and_waits() {
     let mut world = World::at_rest(3);
     let rest = planned(&world);
     assert!(rest.contains("Nothing to do"), "{rest}");
@@ -46,7 +46,7 @@ fn a_plan_says_what_is_recorded_done_and_waited_for() {
 }
 
 #[test]
-fn a_status_shows_who_leads_and_how_far_the_others_are_behind() {
+fn status_shows_the_leader_and_replication_lag() {
     let world = World::at_rest(3);
     let (cluster, _) = world.look().expect("there is a cluster");
     let raft = v1::RaftStatus {
@@ -92,7 +92,7 @@ fn a_status_shows_who_leads_and_how_far_the_others_are_behind() {
 }
 
 #[test]
-fn a_status_shows_the_operation_and_what_it_waits_for() {
+fn status_shows_the_operation_and_its_waits() {
     let mut world = World::at_rest(3);
     world.raft.slow.insert(m(4));
     world.edit(|cluster| cluster.spec.replicas = 5);
@@ -108,7 +108,7 @@ fn a_status_shows_the_operation_and_what_it_waits_for() {
 }
 
 #[tokio::test]
-async fn a_restart_sets_a_later_time_under_a_name_that_flux_leaves_alone() {
+async fn restart_sets_a_later_time_with_a_field_manager_that_flux_ignores() {
     let cluster = World::at_rest(3).cluster.expect("there is a cluster");
     let patched = Arc::new(Mutex::new(None));
     let (seen, answer) = (patched.clone(), cluster.clone());

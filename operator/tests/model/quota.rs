@@ -8,7 +8,7 @@ use crate::world::trouble::Effects;
 use crate::world::{World, m};
 
 #[test]
-fn a_store_shrinks_to_what_a_policy_still_lets_it_have() {
+fn a_store_scales_in_while_a_policy_rejects_its_pods() {
     let mut world = World::at_rest(5);
     let refused = &mut Effects::forbidding(&Action::Pod(PodAction::Create {
         member: m(2),
@@ -29,7 +29,7 @@ fn a_store_shrinks_to_what_a_policy_still_lets_it_have() {
 }
 
 #[test]
-fn members_are_healed_while_a_quota_refuses_the_volume_of_a_new_one() {
+fn members_are_healed_while_a_quota_rejects_a_new_pvc() {
     let mut world = World::at_rest(3);
     let full = &mut Effects::forbidding(&Action::Volume(VolumeAction::Create(m(4))));
     let run = |world: &mut World, full: &mut Effects| {
@@ -52,7 +52,7 @@ fn members_are_healed_while_a_quota_refuses_the_volume_of_a_new_one() {
 
 /// A policy may come after the dry run, or be about updates alone.
 #[test]
-fn backups_are_made_while_a_policy_refuses_another_image() {
+fn backups_continue_while_a_policy_rejects_a_new_image() {
     let mut world = World::at_rest(3);
     world.back_up(|_| {});
     world.run();

@@ -1,5 +1,5 @@
-//! Tests the loss of a majority: what the operator offers, what makes the offer void, and that a recovery leads to
-//! a complete store, whatever was in progress.
+//! Tests quorum loss: what the operator offers, what invalidates the offer, and that a recovery yields a complete store
+//! whatever was in progress.
 
 use operator::actions::{Action, MemberAction, PodAction};
 use std::collections::BTreeMap;
@@ -74,7 +74,7 @@ fn set_log(world: &mut World, member: MemberId, term: u64, index: u64) {
 }
 
 #[test]
-fn nothing_is_offered_before_a_restart_would_be_over() {
+fn no_recovery_is_offered_while_members_may_be_restarting() {
     let mut world = without_majority(3, &[m(1)]);
     let first = offer(&world).expect("the loss is noted");
     assert_eq!((first.nonce, first.source), (None, None));
@@ -92,7 +92,7 @@ fn nothing_is_offered_before_a_restart_would_be_over() {
 }
 
 #[test]
-fn a_quorum_that_answers_without_a_leader_is_no_lost_majority() {
+fn a_reachable_quorum_without_a_leader_is_not_quorum_loss() {
     let mut world = without_majority(5, &[m(1), m(2), m(3)]);
     wait_for_offer(&mut world);
     world.raft.leader = None;
@@ -101,7 +101,7 @@ fn a_quorum_that_answers_without_a_leader_is_no_lost_majority() {
 }
 
 #[test]
-fn the_furthest_survivor_is_of_the_highest_term_first() {
+fn the_best_survivor_is_chosen_by_term_first() {
     let mut world = without_majority(5, &[m(2), m(4)]);
     set_log(&mut world, m(2), 1, 900);
     set_log(&mut world, m(4), 2, 40);
@@ -122,7 +122,7 @@ fn the_furthest_survivor_is_of_the_highest_term_first() {
 }
 
 #[test]
-fn a_cut_off_leader_is_a_survivor_like_any_other() {
+fn a_partitioned_leader_is_a_normal_survivor() {
     let mut world = without_majority(3, &[m(1)]);
     wait_for_offer(&mut world);
     let nonce = offer(&world).and_then(|offer| offer.nonce);
@@ -156,7 +156,7 @@ fn a_damaged_member_is_no_survivor() {
 }
 
 #[test]
-fn a_majority_that_is_back_before_the_first_pod_goes_keeps_its_store() {
+fn a_quorum_that_returns_before_the_first_pod_deletion_cancels_the_recovery() {
     let mut world = about_to_stop(3, &[m(1)]);
     cut(&mut world, &[m(1), m(2), m(3)]);
     let done = world.run();
@@ -170,7 +170,7 @@ fn a_majority_that_is_back_before_the_first_pod_goes_keeps_its_store() {
 
 /// Somebody else has deleted the pod of a survivor.
 #[test]
-fn another_member_that_is_back_before_the_first_pod_goes_voids_the_nonce_whoever_lacks_a_pod() {
+fn a_member_that_returns_before_the_first_pod_deletion_invalidates_the_nonce() {
     let mut world = about_to_stop(5, &[m(1), m(2)]);
     world.pod_mut(m(2)).life = Life::Deleting;
     cut(&mut world, &[m(1), m(3)]);
@@ -182,7 +182,7 @@ fn another_member_that_is_back_before_the_first_pod_goes_voids_the_nonce_whoever
 }
 
 #[test]
-fn survivors_that_moved_before_the_first_pod_goes_void_the_nonce() {
+fn a_changed_survivor_log_invalidates_the_nonce() {
     let mut world = about_to_stop(5, &[m(1), m(2)]);
     set_log(&mut world, m(2), 3, 77);
     let done = world.run();
@@ -199,7 +199,7 @@ fn survivors_that_moved_before_the_first_pod_goes_void_the_nonce() {
 }
 
 #[test]
-fn survivors_are_asked_again_right_before_the_first_pod_goes() {
+fn survivors_are_rechecked_right_before_the_first_pod_deletion() {
     let mut world = about_to_stop(3, &[m(1)]);
     let seen = world.look().expect("there is a cluster");
     let actions = world.think(&seen).actions;
@@ -221,7 +221,7 @@ fn survivors_are_asked_again_right_before_the_first_pod_goes() {
 }
 
 #[test]
-fn who_leads_the_lost_incarnation_is_not_believed_and_gets_no_pod_again() {
+fn a_leader_of_the_old_incarnation_is_ignored_and_gets_no_new_pod() {
     let mut world = World::at_rest(3);
     let stale = world.look().expect("there is a cluster");
     for number in [2, 3] {
@@ -360,7 +360,7 @@ fn other_survivors_keep_their_volumes_until_the_first_is_rewritten() {
 
 /// Loses the majority at every moment of every change, and recovers from the remaining member.
 #[test]
-fn a_majority_lost_in_the_middle_of_any_change_ends_in_a_whole_store() {
+fn quorum_loss_during_any_change_ends_in_a_complete_store() {
     let changes: [fn(&mut World); 4] = [
         |world| world.edit(|cluster| cluster.spec.replicas = 5),
         |world| world.edit(|cluster| cluster.spec.replicas = 1),

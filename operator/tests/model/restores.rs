@@ -126,7 +126,7 @@ fn words(next: &Next) -> String {
 }
 
 #[test]
-fn a_backup_is_waited_for_and_gives_the_source() {
+fn a_restore_waits_for_its_backup_and_resolves_the_source() {
     let restore = from_backup();
     let missing = ask(&restore, None, None);
     assert_eq!(
@@ -151,7 +151,7 @@ fn a_backup_is_waited_for_and_gives_the_source() {
 }
 
 #[test]
-fn a_cluster_of_the_name_is_never_touched() {
+fn an_existing_cluster_is_never_touched() {
     let restore = from_bucket();
     let theirs = TaskStoreCluster::new("demo", TaskStoreClusterSpec::default());
     let refused = ask(&restore, Some(theirs.clone()), None);
@@ -177,7 +177,7 @@ fn a_cluster_of_the_name_is_never_touched() {
 }
 
 #[test]
-fn it_follows_the_cluster_that_it_made_to_its_end() {
+fn a_restore_tracks_its_cluster_to_completion() {
     let restore = from_bucket();
     let recorded = ask(&restore, None, None);
     let restore = then(restore, recorded);
@@ -240,7 +240,7 @@ fn it_follows_the_cluster_that_it_made_to_its_end() {
 }
 
 #[test]
-fn a_cluster_that_goes_back_is_given_its_source_and_does_the_rest() {
+fn an_in_place_restore_only_resolves_its_source() {
     let mut restore = from_backup();
     restore.spec.cluster.spec = None;
     let nothing = ask(&restore, Some(made()), None);
@@ -334,7 +334,7 @@ fn run(dies_at: Option<(usize, bool)>) -> (TaskStoreRestore, Option<TaskStoreClu
 }
 
 #[test]
-fn an_operator_that_dies_at_any_effect_leaves_the_rest_to_the_next() {
+fn the_next_operator_resumes_after_a_crash_at_any_effect() {
     let (restore, cluster, effects) = run(None);
     assert!(effects >= 5, "{effects}");
     assert_eq!(
@@ -391,7 +391,7 @@ fn made_before() -> TaskStoreCluster {
 }
 
 #[test]
-fn a_restore_that_is_applied_again_shows_what_was_restored() {
+fn a_reapplied_restore_shows_what_was_restored() {
     let mut cluster = made_before();
     fill(&mut cluster);
     says(
@@ -442,7 +442,7 @@ fn a_restore_that_is_applied_again_shows_what_was_restored() {
 }
 
 #[test]
-fn a_restore_that_is_applied_again_on_the_way_goes_on_with_the_cluster() {
+fn a_restore_reapplied_midway_continues_with_its_cluster() {
     let cluster = made_before();
     let restore = from_bucket();
     assert_eq!(objects::restore(Some(&restore), &cluster), Restore::Missing);
@@ -457,7 +457,7 @@ fn a_restore_that_is_applied_again_on_the_way_goes_on_with_the_cluster() {
 }
 
 #[test]
-fn a_restore_in_place_is_left_to_a_cluster_that_follows_its_last_good_spec() {
+fn an_in_place_restore_is_left_to_a_cluster_that_uses_its_accepted_spec() {
     let mut order = from_bucket();
     let cluster =
         json!({"name": "demo", "inPlace": {"identity": {"clusterId": "c", "incarnation": 1}}});

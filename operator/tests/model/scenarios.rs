@@ -1,6 +1,6 @@
-//! Runs stories that are written as scripts. Lines that start with `>` are commands; the lines after them are what
-//! the operator did. `UPDATE=1 cargo test -p taskstore-operator --test model scenarios` rewrites the transcripts;
-//! review the diff.
+//! Runs the scripts in `tests/scenarios`. Lines that start with `>` are commands; the lines after them are what the
+//! operator did. `UPDATE=1 cargo test -p taskstore-operator --test model scenarios` rewrites the transcripts; review
+//! the diff.
 
 use std::path::Path;
 
@@ -427,7 +427,7 @@ fn play(script: &str) -> String {
 }
 
 #[test]
-fn every_story_goes_as_it_is_written_down() {
+fn every_scenario_matches_its_transcript() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
     let mut stories: Vec<_> = std::fs::read_dir(&folder)
         .unwrap()

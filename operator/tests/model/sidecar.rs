@@ -32,7 +32,7 @@ fn hash(template: &Value) -> String {
 }
 
 #[test]
-fn a_pod_beside_an_app_is_rendered_as_written_down() {
+fn a_sidecar_pod_matches_the_golden_file() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/sidecar_pod.json");
     let rendered = json!(pod(&cluster(mailer())));
     if std::env::var_os("UPDATE").is_some() {
@@ -45,7 +45,7 @@ fn a_pod_beside_an_app_is_rendered_as_written_down() {
 
 /// The app's pod template must not change the member's own container.
 #[test]
-fn a_member_beside_an_app_is_the_member_alone() {
+fn the_template_does_not_change_the_members_container() {
     let mut alone = cluster(mailer());
     alone.spec.template = None;
     let alone = pod(&alone).spec.unwrap();
@@ -73,7 +73,7 @@ fn a_member_beside_an_app_is_the_member_alone() {
 
 /// The member runs where the app's pods may run, and can end without waiting for an app.
 #[test]
-fn a_member_that_serves_nobody_has_no_app_beside_it() {
+fn a_non_serving_member_has_no_app_containers() {
     let cluster = cluster(mailer());
     let identity = resources::pod::Identity {
         cluster_id: "c",
@@ -147,7 +147,7 @@ fn an_app_gets_the_address_and_the_ca_and_none_of_the_members_volumes() {
 }
 
 #[test]
-fn an_app_gets_a_token_where_clients_look_for_it_unless_it_brings_its_own() {
+fn an_app_gets_a_token_unless_it_mounts_its_own() {
     let mut ruled = cluster(mailer());
     ruled.spec.access = Some(Default::default());
     let dirs = |cluster: &TaskStoreCluster| -> Vec<Vec<String>> {
@@ -182,7 +182,7 @@ fn an_app_gets_a_token_where_clients_look_for_it_unless_it_brings_its_own() {
 }
 
 #[test]
-fn an_app_has_an_account_of_its_own_when_it_names_one() {
+fn an_app_can_use_its_own_service_account() {
     let account = |template: Value| {
         let spec = spec(template);
         (
@@ -199,7 +199,7 @@ fn an_app_has_an_account_of_its_own_when_it_names_one() {
 }
 
 #[test]
-fn the_hash_moves_with_everything_of_a_template_but_images_that_change_in_place() {
+fn the_hash_covers_the_whole_template_except_in_place_images() {
     let before = hash(&mailer());
     let changed = |pointer: &str, value: Value| {
         let mut template = mailer();

@@ -113,7 +113,7 @@ async fn pass(
 }
 
 #[tokio::test]
-async fn a_template_that_the_api_server_refuses_changes_nothing_and_is_reported_in_its_words() {
+async fn a_rejected_template_changes_nothing_and_the_error_is_reported() {
     let (server, context) = serve().await;
     let mut cluster = cluster(mailer());
     let dry_run = format!("POST {PODS}?&dryRun=All");
@@ -155,7 +155,7 @@ async fn a_template_that_the_api_server_refuses_changes_nothing_and_is_reported_
 }
 
 #[tokio::test]
-async fn a_kubernetes_without_sidecars_is_told_from_the_pod_that_it_would_make() {
+async fn missing_sidecar_support_is_detected_from_the_dry_run() {
     let (server, context) = serve().await;
     let mut cluster = cluster(mailer());
     *server.is_old.lock().unwrap() = true;
@@ -167,7 +167,7 @@ async fn a_kubernetes_without_sidecars_is_told_from_the_pod_that_it_would_make()
 }
 
 #[tokio::test]
-async fn a_template_is_proven_once_for_each_generation_by_a_pod_of_it() {
+async fn a_template_is_dry_run_once_per_generation() {
     let (server, context) = serve().await;
     let mut cluster = cluster(mailer());
     let dry_runs = |writes: &[String]| writes.iter().filter(|what| what.contains("dryRun")).count();
@@ -200,7 +200,7 @@ async fn a_template_is_proven_once_for_each_generation_by_a_pod_of_it() {
 }
 
 #[tokio::test]
-async fn what_the_schema_lets_pass_in_a_plain_spec_is_proven_as_well() {
+async fn a_spec_without_a_template_is_dry_run_too() {
     let (server, context) = serve().await;
     let mut plain = cluster(mailer());
     plain.spec = TaskStoreClusterSpec::default();
@@ -215,7 +215,7 @@ async fn what_the_schema_lets_pass_in_a_plain_spec_is_proven_as_well() {
 }
 
 #[tokio::test]
-async fn images_are_patched_where_their_containers_are_and_only_for_the_spec_that_stands() {
+async fn images_are_patched_in_the_right_list_and_only_for_the_current_spec() {
     let (server, context) = serve().await;
     let mut world = World::new();
     world.create(3, VolumePolicy::Retain, VolumePolicy::Retain);

@@ -1,4 +1,4 @@
-//! An API server that dies in silence: its connections stay open, and nothing arrives on them any more.
+//! Tests an API server that dies silently: its connections stay open but deliver nothing.
 
 use std::convert::Infallible;
 use std::future::{pending, ready};
@@ -46,7 +46,7 @@ fn answer(uri: &Uri, watches: &AtomicU32) -> Body {
 }
 
 #[test]
-fn a_dead_server_is_left_within_30_s_and_a_quiet_one_never() {
+fn a_dead_server_is_detected_within_30_s_and_an_idle_one_is_kept() {
     let config = bounded(kube::Config::new(Uri::from_static("http://localhost")));
     let silence = config.read_timeout.expect("a limit");
     let connect = config.connect_timeout.expect("a limit");

@@ -358,7 +358,7 @@ fn wander(seed: u64) {
 }
 
 #[test]
-fn changes_that_overtake_each_other_end_as_the_last_spec_says() {
+fn overlapping_changes_converge_to_the_last_spec() {
     let seed = std::env::var("SEED").ok();
     let seeds: Vec<u64> = match seed.and_then(|seed| seed.parse().ok()) {
         Some(seed) => vec![seed],
@@ -403,7 +403,7 @@ fn bad_specs() -> Vec<(String, TaskStoreClusterSpec)> {
 }
 
 #[test]
-fn a_spec_that_breaks_a_rule_changes_nothing_until_it_is_put_right() {
+fn an_invalid_spec_changes_nothing_until_it_is_fixed() {
     let bad = bad_specs();
     let of_specs = RULES
         .iter()
@@ -441,7 +441,7 @@ fn a_spec_that_breaks_a_rule_changes_nothing_until_it_is_put_right() {
 /// Kubernetes keeps a deleted claim only as long as a pod uses it, so deleting the pod would also delete the
 /// volume.
 #[test]
-fn no_pod_is_ended_whose_volume_would_go_with_it() {
+fn a_pod_with_a_terminating_pvc_is_never_deleted() {
     for change in ["hibernated", "resources", "resources of none that runs"] {
         let mut world = World::at_rest(3);
         for volume in world.objects.volumes.values_mut() {

@@ -1,4 +1,4 @@
-//! Stories of what happens to clusters. `crash_plans` and `stale_views` run them.
+//! The scenarios that `crash_plans`, `stale_views` and `wakes` run.
 
 use crds::MemberId;
 use crds::cluster::{OnDrain, VolumePolicy};

@@ -1,10 +1,10 @@
-//! Tests which members the operator listens to.
+//! Tests which members the operator keeps status streams to.
 
 use crate::world::{World, m};
 use operator::clients::streams;
 
 #[test]
-fn a_leader_speaks_for_all_but_those_that_it_cannot_know_of() {
+fn only_the_leader_and_members_it_cannot_report_on_are_watched() {
     let world = World::at_rest(3);
     let (cluster, mut observed) = world.look().expect("there is a cluster");
     let wanted = |observed: &_, cluster: &_| -> Vec<_> {

@@ -1,5 +1,4 @@
-//! Checks that an operator which nothing triggers has nothing to do at any time: no wake-up is forgotten, and none
-//! is late.
+//! Checks that no requeue is missing or late: between triggers, a reconcile would find nothing to do.
 
 use jiff::{SignedDuration, Timestamp};
 use operator::status;
@@ -47,7 +46,7 @@ fn is_called_in_time(name: &str, mut world: World) {
 }
 
 #[test]
-fn whatever_waits_is_called_for_in_time() {
+fn every_wait_is_requeued_in_time() {
     for story in chosen() {
         is_called_in_time(story.name, story.begin());
     }
@@ -135,7 +134,7 @@ fn majority_lost_beside_silent_bucket() -> World {
 
 /// Covers waits that do not occur in any story.
 #[test]
-fn whatever_waits_for_an_answer_is_called_for_in_time() {
+fn every_wait_for_a_response_is_requeued_in_time() {
     is_called_in_time("backup without destination", backup_without_destination());
     is_called_in_time("backups not pruned", backups_not_pruned());
     is_called_in_time("shipping not ended", shipping_not_ended());
@@ -147,7 +146,7 @@ fn whatever_waits_for_an_answer_is_called_for_in_time() {
 
 /// The restore may run in another namespace, so no event reports its end.
 #[test]
-fn soon_after_a_restore_has_read_them_backups_go() {
+fn backups_are_pruned_soon_after_a_restore_releases_them() {
     let mut world = backed_up();
     world.objects.backups.is_any_in_use = true;
     for name in ["two", "three"] {

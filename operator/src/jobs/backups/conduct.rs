@@ -1,5 +1,5 @@
-//! Carries out one backup of a cluster at a time. A member writes it. If that fails, another member writes it under the
-//! same name. The backup fails once every member has refused it for good.
+//! Runs a cluster's backups one at a time. If a member fails to write one, another retries under the same name. The
+//! backup fails once every member has failed permanently.
 
 use crds::backup::{BackupPhase, TaskStoreBackupStatus};
 use crds::status::is_over;
@@ -25,7 +25,7 @@ pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>, standing: &Standing) {
     }
 }
 
-/// A backup that is under way when the destination changes begins again in the new one.
+/// Includes the location, so that a running backup restarts if the destination changes.
 fn about(scope: &Scope<'_>, backup: &Backup) -> About {
     let (place, uid) = (scope.place.clone(), backup.uid.clone());
     About::Backup { place, uid }
@@ -45,7 +45,7 @@ fn begin(draft: &mut Draft<'_>, scope: &Scope<'_>, backup: &Backup, standing: &S
             let words = format!("the destination has not been validated yet: {words}");
             waiting(backup, words)
         }
-        // The user may have repaired the destination before asking for this backup, so only a later refusal counts.
+        // The user may have fixed the destination before creating this backup, so only a later check can fail it.
         Standing::Refused { words, at } if is_over(backup.created, *at) => {
             refusal(scope, backup, words)
         }
@@ -63,7 +63,7 @@ fn follow(draft: &mut Draft<'_>, scope: &Scope<'_>, backup: &Backup, order: &Ord
         Heard::Nothing => return,
         Heard::News(Writing::UnderWay { phase, percent }) => TaskStoreBackupStatus {
             phase: *phase,
-            // After a failed try, people still read why it failed, because this one may fail for the same reason.
+            // Keep showing the previous error during a retry, which may fail the same way.
             message: before
                 .message
                 .clone()
@@ -82,7 +82,7 @@ fn follow(draft: &mut Draft<'_>, scope: &Scope<'_>, backup: &Backup, order: &Ord
             if able.iter().any(|one| !tries.refused.contains(one)) {
                 return ask(draft, scope, backup, tries);
             }
-            // Somebody may have taken the right away, so the destination is checked again before the next backup.
+            // A permission may have been revoked, so recheck the destination before the next backup.
             draft.note_backup(|known| known.accepted = None);
             refusal(scope, backup, &failure.words)
         }
@@ -108,7 +108,7 @@ fn ask(draft: &mut Draft<'_>, scope: &Scope<'_>, backup: &Backup, tries: Tries) 
     });
 }
 
-/// Returns name and checksum of the newest backup in the same folder.
+/// Returns the name and checksum of the newest backup in the same location.
 fn previous(draft: &Draft<'_>, scope: &Scope<'_>) -> Option<(String, String)> {
     let here = scope.here(draft.observed).into_iter();
     let newest = here.max_by_key(|backup| backup.status.log_id.map(|id| id.index))?;
@@ -133,9 +133,8 @@ fn completed(
     }
 }
 
-/// Returns the status of an object whose backup was ordered by an earlier object of the same name. GitOps tools create
-/// such objects when they apply a deleted one again. The times are those of the old backup, so that nobody mistakes it
-/// for a new one.
+/// Returns the status for a backup that an earlier object with this name created, as when a GitOps tool reapplies a
+/// deleted object. It keeps the old timestamps, so that nobody mistakes it for a new backup.
 fn found(status: TaskStoreBackupStatus) -> TaskStoreBackupStatus {
     let taken_at = status.taken_at.clone();
     let shown = taken_at.as_ref().map_or(String::new(), |at| clock(at.0));

@@ -1,5 +1,5 @@
-//! Checks a destination before anything is written there: a member tries to write, read, create once, list and delete.
-//! The check is repeated while no member has these rights, and after a backup has failed for good.
+//! Validates a destination before it is used: a member tests write, read, conditional create, list and delete. The
+//! check repeats until it passes, and again after a backup has failed permanently.
 
 use crds::MemberId;
 use crds::status::is_over;
@@ -11,10 +11,10 @@ use crate::jobs::draft::Draft;
 use crate::jobs::reports::Standing;
 use crate::world::backups::{About, Ask, Backup, Heard, Order, Tries, Verdict, given};
 
-/// Interval between two checks of a destination that refuses us: no watch reports that a right was granted.
+/// Poll interval for a rejected destination: no watch reports that a permission was granted.
 const LOOK_AGAIN: SignedDuration = SignedDuration::from_mins(1);
 const SECOND: SignedDuration = SignedDuration::from_secs(1);
-/// Longest wait for the check after the loss of a majority, because the store serves nobody until then.
+/// Timeout of the check during a recovery. It is short because the store is down until then.
 const ANSWER_MAX: SignedDuration = SignedDuration::from_secs(10);
 
 pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>) -> Standing {
@@ -28,7 +28,7 @@ pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>) -> Standing {
     match &order.heard {
         Heard::Nothing => Standing::Unchecked("checking the destination".into()),
         Heard::News(verdict) => match &verdict.lacks {
-            // The check passed before a backup failed for good, so it says nothing about the rights of today.
+            // This check predates a permanent backup failure, so its result is stale.
             None if is_older(draft, order.given) => {
                 look(draft, scope, Tries::default());
                 Standing::Unchecked("rechecking the destination".into())
@@ -54,8 +54,8 @@ pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>) -> Standing {
     }
 }
 
-/// The destination counts as refused once every member was refused, because one alone may lack a right that the others
-/// have. From then on, the members are asked in turn.
+/// A destination is rejected only once it has failed on every member, because permissions can differ between them.
+/// After that, members take turns rechecking it.
 fn refuse(
     draft: &mut Draft<'_>,
     scope: &Scope<'_>,
@@ -70,11 +70,11 @@ fn refuse(
         look(draft, scope, tries);
         return Standing::Unchecked("checking the destination from another member".into());
     }
-    // A user who asks for a backup now may have repaired the destination just before.
+    // A user who creates a backup now may just have fixed the destination.
     let is_later = |backup: &&Backup| !is_over(backup.created, order.given);
     let asked = draft.observed.backups.open().into_iter().rfind(is_later);
     if let Some(backup) = asked {
-        // Kubernetes stores whole seconds, so it is unknown whether a backup or a check in the same second came first.
+        // Timestamps have whole seconds, so a backup and a check in the same second cannot be ordered.
         if order.given < backup.created || draft.has_come(backup.created + SECOND) {
             look(draft, scope, Tries::default());
         }
@@ -85,7 +85,7 @@ fn refuse(
     Standing::Refused { words, at }
 }
 
-/// Whether a backup has failed for good after the destination was looked at.
+/// Whether a backup has failed permanently since the check.
 fn is_older(draft: &Draft<'_>, looked: Timestamp) -> bool {
     let failure = draft.orders().backup.as_ref().and_then(Order::failure);
     failure.is_some_and(|failure| failure.is_final && failure.at >= looked)
@@ -100,9 +100,8 @@ fn look(draft: &mut Draft<'_>, scope: &Scope<'_>, tries: Tries) -> Standing {
     Standing::Unchecked("checking the destination".into())
 }
 
-/// Returns the highest incarnation in the bucket, as reported by a member that outlived the loss with this nonce.
-/// Returns none while the answer is awaited. Returns 0 if there is no bucket or it does not answer, because that must
-/// not keep a store from going on.
+/// Returns the highest incarnation in the bucket, as a survivor reports it, or `None` while waiting. A missing or
+/// unreachable bucket gives 0, because it must not block a recovery.
 pub fn incarnation_max(draft: &mut Draft<'_>, member: MemberId, nonce: &str) -> Option<u16> {
     let scope = Scope::of(draft.cluster, draft.identity);
     let Some(scope) = scope.filter(|scope| scope.has_access(draft, member)) else {

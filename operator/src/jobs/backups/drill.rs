@@ -1,5 +1,5 @@
-//! Tests backups: a pod of its own restores the bucket and keeps nothing of it. The first drill follows the first
-//! backup, the others come as often as the spec says. No other check shows that a backup can be restored.
+//! Restore tests ("drills" in the CRD): a separate pod restores the bucket and discards the result. The first test
+//! follows the first backup, and later ones run every `spec.backup.drillEvery`.
 
 use crds::backup::TaskStoreBackupStatus;
 use crds::conditions::shortened;
@@ -15,16 +15,16 @@ use crate::jobs::reports::{Said, no, unknown, yes};
 use crate::world::backups::{Backup, Heard, interrupted};
 use crate::world::{DrillPod, Life, clock};
 
-/// Longest interval after a drill that did not pass, because somebody may have repaired the bucket.
+/// Longest delay before retrying a test that did not pass.
 const AGAIN: SignedDuration = SignedDuration::from_hours(1);
-/// Interval after which we look whether the pod of a drill was refused.
+/// Delay before checking whether the API server rejected the pod.
 const LOOK_AGAIN: SignedDuration = SignedDuration::from_mins(1);
-/// Time after which a pod that has not started is deleted.
+/// A pod that has not started by then is deleted.
 const START_PATIENCE: SignedDuration = SignedDuration::from_mins(10);
 
 pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>, is_accepted: bool) {
     let last = draft.plan.backup().last_drill;
-    // Results for another bucket, or for the folder of an earlier incarnation, say nothing about this one.
+    // Results for another bucket or an earlier incarnation do not apply.
     if last.is_some_and(|last| last.about != scope.place) {
         draft.note_backup(|known| (known.last_drill, known.last_verified) = (None, None));
     }
@@ -35,7 +35,7 @@ pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>, is_accepted: bool) {
     }
 }
 
-/// Records the result of a drill, and then deletes its pod.
+/// Records the result in status, then deletes the pod.
 fn conclude(draft: &mut Draft<'_>, scope: &Scope<'_>, pod: &DrillPod) {
     if pod.life == Life::Deleting {
         return;
@@ -60,8 +60,8 @@ fn conclude(draft: &mut Draft<'_>, scope: &Scope<'_>, pod: &DrillPod) {
     }
 }
 
-/// Compares what was restored with what the operator knows to have been in the bucket. The drill sees the bucket alone,
-/// and so cannot notice that a manifest or the end of the log is missing.
+/// Compares the restored data with what the operator knows was uploaded. The test sees only the bucket, so it cannot
+/// notice a missing manifest or a truncated log.
 fn lacks(draft: &Draft<'_>, scope: &Scope<'_>, pod: &DrillPod, drill: &Drill) -> Option<String> {
     let restored = drill.restorable.as_ref()?;
     let ends = restored.restored_to.0;
@@ -101,14 +101,14 @@ fn note_verified(draft: &mut Draft<'_>, scope: &Scope<'_>, drill: &Drill) {
     }
 }
 
-/// Records a drill in status. Returns false if it was recorded before.
+/// Returns false if the result was already recorded.
 fn record(draft: &mut Draft<'_>, mut drill: Drill) -> bool {
     drill.message = drill.message.map(shortened);
     let last = draft.plan.backup().last_drill;
     if let Some(last) = &last
         && (last.outcome, drill.outcome) == (DrillOutcome::Failed, DrillOutcome::Interrupted)
     {
-        // An interrupted drill shows nothing, so the fault that an earlier one found still stands.
+        // An interrupted test proves nothing, so the earlier failure remains.
         drill = Drill {
             ended_at: drill.ended_at,
             ..last.clone()
@@ -143,11 +143,11 @@ fn delete(draft: &mut Draft<'_>, pod: &DrillPod) {
 
 fn begin(draft: &mut Draft<'_>, scope: &Scope<'_>) {
     let observed = draft.observed;
-    // A shipped log follows a backup, which may have no object.
+    // A shipped log implies a base backup, which may have no TaskStoreBackup.
     let shipped_to = scope.shipped(observed).and_then(|news| news.to);
     let is_any = shipped_to.is_some() || !scope.here(observed).is_empty();
     let prune = observed.backups.orders.prune.as_ref();
-    // A drill might read what a prune deletes. The answer to the prune wakes us.
+    // Pruning could delete what the test reads. Its completion triggers a reconcile.
     let mut actions = draft.plan.actions.iter();
     let is_pruning = prune.is_some_and(|order| order.heard == Heard::Nothing)
         || actions.any(|action| matches!(action, Action::Backup(BackupAction::Prune(..))));
@@ -176,7 +176,7 @@ fn begin(draft: &mut Draft<'_>, scope: &Scope<'_>) {
             lineage: scope.lineage.clone(),
             shipped_to,
         });
-        // No watch reports a refusal of the pod.
+        // No watch reports a rejected pod.
         draft.wake_at(draft.now + LOOK_AGAIN);
     }
 }
@@ -186,7 +186,7 @@ fn every(scope: &Scope<'_>) -> SignedDuration {
     SignedDuration::from_secs(i64::try_from(seconds).unwrap_or(i64::MAX))
 }
 
-/// Says what the last drills have shown, for the condition BackupVerified.
+/// Computes the BackupVerified condition.
 pub fn verified(draft: &mut Draft<'_>, scope: &Scope<'_>) -> Said {
     let (progress, never) = (draft.plan.backup(), "no restore test has passed yet");
     let Some(last) = progress.last_drill else {
@@ -213,7 +213,6 @@ pub fn verified(draft: &mut Draft<'_>, scope: &Scope<'_>) -> Said {
     yes(Reason::DrillPassed, words)
 }
 
-/// Says what a drill that passed has restored, and compared it with.
 fn shown(drill: &Drill) -> String {
     let restored = drill.restorable.as_ref();
     let restored = restored.map_or("the latest backup".to_owned(), |restored| {
@@ -231,7 +230,7 @@ fn shown(drill: &Drill) -> String {
     format!("restore test passed: restored {restored}; {compared}")
 }
 
-/// Ends the drill of a cluster that is no longer backed up.
+/// Cancels the restore test of a cluster that no longer has backups.
 pub fn unwanted(draft: &mut Draft<'_>) {
     if let Some(pod) = &draft.observed.drill {
         delete(draft, pod);

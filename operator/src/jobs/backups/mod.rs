@@ -1,12 +1,11 @@
-//! Backups: a member checks the destination, and another writes one backup at a time. The schedule creates further
-//! backups, retention deletes old ones, and one member ships the log that follows them.
+//! Backups: destination check, execution, schedule, retention, log shipping and restore tests.
 //!
 //! ```text
 //!  destination ─valid─▶ execution ─▶ schedule ─▶ retention ─▶ shipping ─▶ restore_test
 //! ```
 //!
-//! All of this consists of orders to members. They change the bucket, and never the store. A backup can be ordered
-//! again under the same name, from any member: the second one finds it in the bucket.
+//! Members do the work. It changes the bucket, never the store, and is idempotent: any member can repeat a backup under
+//! the same name and will find it in the bucket.
 
 mod conduct;
 pub mod destination;
@@ -33,13 +32,13 @@ pub fn plan(draft: &mut Draft<'_>) {
     };
     let (invalid, is_all) = invalid(draft.cluster);
     let standing = match &invalid {
-        // A backup that has already started is still followed, but no new one starts.
+        // A running backup is still tracked, but no new one starts.
         Some(words) if is_all => Standing::Unchecked(words.clone()),
         _ => destination::plan(draft, &scope),
     };
     conduct::plan(draft, &scope, &standing);
     let is_accepted = standing == Standing::Accepted;
-    // A restore in place reads backups that retention might delete, so neither retention nor a drill runs beside it.
+    // An in-place restore reads backups that retention might delete, so retention and restore tests pause.
     let goes_back = matches!(draft.job(), Some(Job::RestoreInPlace(_)));
     if is_accepted {
         schedule::plan(draft, &scope);
@@ -60,9 +59,8 @@ pub fn plan(draft: &mut Draft<'_>) {
     });
 }
 
-/// Returns a message about a rule that `spec.backup` breaks, and whether all backups stop for it. An invalid schedule
-/// stops only scheduled backups: users can still order backups, and the log is still shipped. An object may break a
-/// rule because it is older than the rule.
+/// Returns the first validation error in `spec.backup`, and whether it disables all backups. An invalid schedule leaves
+/// on-demand backups and log shipping working. Invalid objects exist because they can predate a rule.
 fn invalid(cluster: &TaskStoreCluster) -> (Option<String>, bool) {
     let of_schedule = ["spec.backup.schedule", "spec.backup.timeZone"];
     let mut broken = obstacles_to_backups(cluster);
@@ -78,7 +76,7 @@ fn invalid(cluster: &TaskStoreCluster) -> (Option<String>, bool) {
     (Some(format!("{what}: {first}")), is_all)
 }
 
-/// Ends what was begun, in a cluster that is no longer backed up.
+/// Winds down backups after `spec.backup` was removed.
 fn unwanted(draft: &mut Draft<'_>) {
     shipping::stop(draft);
     drill::unwanted(draft);
@@ -95,7 +93,7 @@ fn unwanted(draft: &mut Draft<'_>) {
     }
 }
 
-/// Tells open backups that a sleeping cluster begins nothing.
+/// Marks unfinished backups as waiting for the end of hibernation.
 pub fn put_off(draft: &mut Draft<'_>) {
     for backup in draft.observed.backups.open() {
         let words = "waiting for the cluster to resume from hibernation (spec.hibernated)";

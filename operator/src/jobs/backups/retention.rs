@@ -1,5 +1,5 @@
-//! Deletes backups that need not be kept: first a member deletes them in the bucket, and then their objects go. The
-//! other order would leave backups that people cannot find.
+//! Applies the retention policy. A member deletes expired backups from the bucket first, and their objects are deleted
+//! afterwards. The reverse order would leave backups that nobody can find.
 
 use std::cmp::Reverse;
 
@@ -14,14 +14,14 @@ use crate::jobs::draft::Draft;
 use crate::world::backups::{About, Backup, Heard, Order, Pruned, Tries};
 use crate::world::{Life, cluster_name};
 
-/// Number of failed runs of a schedule that are kept for people to read.
+/// Failed scheduled backups that are kept for troubleshooting.
 const FAILED_KEPT: usize = 3;
-/// Interval between two looks at a restore elsewhere, because no watch reports its end.
+/// Poll interval while a restore in another namespace blocks pruning. Its end does not trigger this cluster.
 const RESTORE_LOOK: SignedDuration = SignedDuration::from_mins(5);
-/// Interval between two prunes during a restore in another Kubernetes, which only the bucket knows of.
+/// Retry interval while a restore in another Kubernetes cluster blocks pruning. Only the bucket knows about it.
 const PUT_OFF: SignedDuration = SignedDuration::from_hours(1);
 
-/// Orders a prune after each backup, after a change of the retention, and once in the life of an operator.
+/// Prunes after each backup, after a change of the policy, and once after the operator starts.
 pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>) {
     let here = scope.here(draft.observed);
     if here.is_empty() || !draft.observed.backups.open().is_empty() {
@@ -34,8 +34,7 @@ pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>) {
     match &order.heard {
         Heard::Nothing => {}
         Heard::News(pruned) => {
-            // An empty list of kept backups means that somebody has emptied the bucket. Then the objects stay, so that
-            // people notice it.
+            // If nothing was kept, somebody has emptied the bucket. Keep the objects, so that this gets noticed.
             let is_gone = |name: &String| {
                 let is_missing = !pruned.kept.is_empty() && !pruned.kept.contains(name);
                 pruned.deleted.contains(name) || is_missing
@@ -56,8 +55,8 @@ pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>) {
     }
 }
 
-/// Whether an order was given with these settings and knew every backup that is complete now. Its answer says nothing
-/// about later backups. Timestamps cannot tell which backups are later, because Kubernetes stores whole seconds.
+/// Whether a request used the current policy and knew all backups that are complete now. This compares UIDs, because
+/// timestamps have only whole seconds.
 fn covers(order: &Order<Pruned>, scope: &Scope<'_>, here: &[&Backup]) -> bool {
     let About::Prune { place, keep, known } = &order.ask.about else {
         return false;
@@ -68,7 +67,7 @@ fn covers(order: &Order<Pruned>, scope: &Scope<'_>, here: &[&Backup]) -> bool {
 
 fn ask(draft: &mut Draft<'_>, scope: &Scope<'_>, here: &[&Backup], tries: Tries) {
     if draft.observed.drill.is_some() {
-        // The drill reads backups that a prune might delete. Its end wakes us.
+        // Pruning could delete what the restore test reads. Its end triggers a reconcile.
         return;
     }
     if draft.observed.backups.is_any_in_use {
@@ -77,7 +76,7 @@ fn ask(draft: &mut Draft<'_>, scope: &Scope<'_>, here: &[&Backup], tries: Tries)
     let progress = draft.plan.backup();
     let last = progress.last_drill.as_ref();
     if last.is_some_and(|last| last.outcome == DrillOutcome::Failed) {
-        // After a failed drill, it is unknown which backups are still good. The end of the next drill wakes us.
+        // After a failed restore test it is unknown which backups are good, so keep all until the next one.
         return;
     }
     let mut in_use = draft.observed.backups.in_use.clone();

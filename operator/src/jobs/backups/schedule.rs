@@ -1,5 +1,5 @@
-//! Creates the backups of the schedule: the first at once, then one at a time, and a single one for all missed runs.
-//! The name follows from the time of the run, so two operators create the same object.
+//! Creates scheduled backups: the first immediately, then one at a time, and only one for any number of missed runs.
+//! Names derive from the scheduled time, so concurrent operators create the same object.
 
 use crds::backup::BackupPhase;
 use crds::names;
@@ -12,7 +12,7 @@ use crate::jobs::draft::Draft;
 use crate::world::backups::Backup;
 use crate::world::cluster_name;
 
-/// Shortest time between two runs, because their names tell only minutes.
+/// Backup names have a resolution of one minute.
 const NAMES_APART: SignedDuration = SignedDuration::from_mins(1);
 
 pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>) {
@@ -24,15 +24,14 @@ pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>) {
     let run_at = |backup: &Backup| names::scheduled_at(name, incarnation, &backup.name);
     let made = backups.clone().filter_map(run_at).max();
     let recorded = draft.plan.backup().scheduled_up_to.map(|at| at.0);
-    // A new schedule begins now. All runs up to the last one were made.
+    // A new schedule starts now.
     let last = made.max(recorded).unwrap_or(draft.now);
     draft.note_backup(|known| known.scheduled_up_to = Some(Time(last)));
-    // The end of the backup under way wakes us.
+    // The end of the running backup triggers a reconcile.
     if scope.policy.suspend || !draft.observed.backups.open().is_empty() {
         return;
     }
-    // Backups in another destination or of another incarnation do not count for this folder. Neither do the failed ones
-    // of an earlier cluster with the same name.
+    // Ignore backups of another destination or incarnation, and failed ones of a previous cluster with this name.
     let born = draft.cluster.metadata.creation_timestamp.as_ref();
     let mut here = backups.filter(|backup| {
         let has_failed = backup.status.phase == BackupPhase::Failed

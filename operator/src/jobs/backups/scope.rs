@@ -1,4 +1,4 @@
-//! The destination of backups, the members that can be asked, and when an order is tried again.
+//! Shared by the backup planners: the destination, the eligible members and the retry backoff.
 
 use crds::backup::{BackupPhase, TaskStoreBackupStatus};
 use crds::backup_policy::BackupPolicy;
@@ -13,24 +13,23 @@ use crate::jobs::draft::Draft;
 use crate::world::backups::{About, Ask, Backup, Failure, Order, Shipped, Tries};
 use crate::world::{Access, Observed, Start, digest};
 
-/// An object may be applied shortly before the one that it names.
+/// A backup may be applied shortly before its cluster or `spec.backup`.
 pub const GRACE: SignedDuration = SignedDuration::from_mins(1);
 const RETRY_MIN: SignedDuration = SignedDuration::from_secs(5);
 const RETRY_MAX: SignedDuration = SignedDuration::from_mins(5);
-/// Time after which the failure of an order counts as the first one again.
+/// A request that ran this long before failing resets the backoff.
 const IN_A_ROW: SignedDuration = SignedDuration::from_mins(10);
 
-/// The policy and the destination that every part reads.
 pub struct Scope<'a> {
     pub policy: &'a BackupPolicy,
-    /// The folder that this cluster writes to.
+    /// The cluster's prefix in the bucket.
     pub lineage: Lineage,
-    /// Text that differs for each destination and each folder there.
+    /// Hash of the destination and the prefix.
     pub place: String,
 }
 
 impl<'a> Scope<'a> {
-    /// Returns none if the spec asks for no backups.
+    /// Returns `None` without `spec.backup`.
     pub fn of(cluster: &'a TaskStoreCluster, identity: &Identity) -> Option<Self> {
         let policy = cluster.spec.backup.as_ref()?;
         let lineage = identity.lineage();
@@ -42,19 +41,18 @@ impl<'a> Scope<'a> {
         })
     }
 
-    /// Returns the news of the member that ships the log to this destination.
+    /// Returns the shipping status, if the log is shipped to this destination.
     pub fn shipped<'o>(&self, observed: &'o Observed) -> Option<&'o Shipped> {
         let order = observed.backups.orders.shipping.as_ref()?;
         order.news().filter(|_| order.is_to(&self.place))
     }
 
-    /// Returns the complete backups in the folder that this cluster writes to.
     pub fn here<'o>(&self, observed: &'o Observed) -> Vec<&'o Backup> {
         let objects = observed.backups.objects.values();
         objects.filter(|backup| self.is_here(backup)).collect()
     }
 
-    /// Whether a backup is in the bucket and the folder that this cluster writes to.
+    /// Whether a backup is complete and in this cluster's bucket and prefix.
     pub fn is_here(&self, backup: &Backup) -> bool {
         let status = &backup.status;
         status.phase == BackupPhase::Completed
@@ -62,14 +60,14 @@ impl<'a> Scope<'a> {
             && status.lineage.as_ref() == Some(&self.lineage)
     }
 
-    /// Whether a backup was written to this bucket, or should have been.
+    /// Whether a backup targeted this bucket, even if it failed.
     pub fn is_meant(&self, backup: &Backup) -> bool {
         let theirs = backup.status.destination.as_ref();
         theirs.is_some_and(|theirs| theirs.is_place_of(&self.policy.destination))
     }
 
-    /// Returns the members that can use the bucket: they are caught up and were started with what the spec names. The
-    /// leader comes last, because it has the most to do.
+    /// Returns the members that are caught up and have the destination's credentials mounted. The leader comes last,
+    /// because it is the busiest.
     pub fn able(&self, draft: &Draft<'_>) -> Vec<MemberId> {
         let Some(leader) = draft.leader else {
             return Vec::new();
@@ -87,8 +85,7 @@ impl<'a> Scope<'a> {
         pod.is_some_and(|pod| pod.backup_access.suffices(&wanted))
     }
 
-    /// Returns an order for the next member that can carry it out: another one after each failure, and none of those
-    /// that have refused it.
+    /// Picks a member for a request: a different one after each failure, and never one that has failed it permanently.
     pub fn ask(&self, draft: &Draft<'_>, about: About, tries: Tries) -> Option<Ask> {
         let mut able = self.able(draft);
         able.retain(|member| !tries.refused.contains(member));
@@ -139,7 +136,7 @@ pub fn nobody(draft: &Draft<'_>) -> &'static str {
     }
 }
 
-/// Returns the number of failures in a row, including this one.
+/// Returns the number of consecutive failures, including this one.
 pub fn failures<T>(order: &Order<T>, failure: &Failure) -> u32 {
     match failure.at.duration_since(order.given) > IN_A_ROW {
         true => 1,
@@ -147,7 +144,7 @@ pub fn failures<T>(order: &Order<T>, failure: &Failure) -> u32 {
     }
 }
 
-/// Returns the tries so far if the next one is due. If not, the plan wakes then.
+/// Returns the attempts so far if a retry is due. Otherwise schedules a requeue for it.
 pub fn retry<T>(draft: &mut Draft<'_>, order: &Order<T>, failure: &Failure) -> Option<Tries> {
     let (failures, refused) = (failures(order, failure), order.ask.tries.refused.clone());
     let doubled = RETRY_MIN.saturating_mul(1 << failures.saturating_sub(1).min(16));

@@ -1,6 +1,6 @@
-//! Chooses the member that ships the log: a follower that is alive, can write to the bucket and is not behind. If it
-//! fails, the next one takes over. Each gets more time than all before it together, so a bucket that is down for all
-//! causes few writes. The leader comes last and has a short turn, but keeps the place for a day if it alone can ship.
+//! Picks the member that ships the log: a caught-up follower with access to the bucket. If it fails, the next one takes
+//! over. Each gets more time than all before it together, so a bucket outage causes few status writes. The leader is
+//! the last resort and gets only a short attempt, but keeps the role for a day if nobody else can ship.
 
 use crds::MemberId;
 use crds::status::Health;
@@ -12,10 +12,9 @@ use crate::world::backups::{Order, Shipped};
 
 const PATIENCE_MIN: SignedDuration = SignedDuration::from_mins(1);
 const PATIENCE_MAX: SignedDuration = SignedDuration::from_hours(1);
-/// Interval after which one of the members that could not ship is asked again.
+/// Delay before retrying a member that could not ship.
 const ASK_AGAIN: SignedDuration = SignedDuration::from_hours(24);
 
-/// Returns the member that ships the log, or none if no member can. The leader ships only where no follower could.
 pub fn chosen(draft: &mut Draft<'_>, scope: &Scope<'_>) -> Option<MemberId> {
     let mut able = scope.able(draft);
     let unable = unable(draft, scope);
@@ -45,8 +44,7 @@ pub fn chosen(draft: &mut Draft<'_>, scope: &Scope<'_>) -> Option<MemberId> {
     next.or(able.first()).copied().or(current)
 }
 
-/// Returns the members that failed to ship the log there, as far as this process knows, in the order in which they
-/// tried.
+/// Returns the members that failed to ship to this destination, oldest first, as far as this process knows.
 pub fn unable(draft: &mut Draft<'_>, scope: &Scope<'_>) -> Vec<MemberId> {
     let order = draft.orders().shipping.as_ref();
     let Some(order) = order.filter(|order| order.is_to(&scope.place)) else {
@@ -62,15 +60,14 @@ pub fn unable(draft: &mut Draft<'_>, scope: &Scope<'_>) -> Vec<MemberId> {
     unable
 }
 
-/// Returns what a member has reported since it was told to ship the log.
 fn news<'a>(draft: &Draft<'a>, member: MemberId) -> Option<(&'a Order<Shipped>, &'a Shipped)> {
     let order = draft.orders().shipping.as_ref()?;
     let news = order.news().filter(|_| order.ask.member == member)?;
     Some((order, news))
 }
 
-/// Whether the member has been behind the leader for a while. It cannot know which entries it lacks, and these would be
-/// in no bucket. A member that writes the backup that its log follows may finish it.
+/// Whether the member has been lagging for a while. It cannot ship entries that it does not have. A member that is
+/// writing the base backup is allowed to finish.
 fn is_behind(draft: &mut Draft<'_>, member: MemberId) -> bool {
     let is_starting = news(draft, member).is_some_and(|(_, news)| news.is_starting);
     let known = draft.known(member);
@@ -79,7 +76,7 @@ fn is_behind(draft: &mut Draft<'_>, member: MemberId) -> bool {
     since.is_some_and(|since| draft.has_come(since + PATIENCE_MIN))
 }
 
-/// Whether the member cannot ship the log, and its turn is over.
+/// Whether the member cannot ship the log and has used up its time.
 fn has_failed(draft: &mut Draft<'_>, member: MemberId, patience_max: SignedDuration) -> bool {
     let since = draft.plan.backup().unshipped_since;
     let (Some((order, news)), Some(since)) = (news(draft, member), since) else {

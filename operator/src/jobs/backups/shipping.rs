@@ -1,5 +1,5 @@
-//! Has one member ship the log. Status names the member before it gets the order, so that a later operator continues
-//! with the same one.
+//! Keeps one member shipping the log. The member is recorded in status before it gets the request, so that the next
+//! operator keeps the same one.
 
 use crds::conditions::message;
 use crds::{ConditionType, Reason};
@@ -13,11 +13,12 @@ use crate::jobs::draft::Draft;
 use crate::world::backups::{About, Ask, Heard, Order, Shipped, Tries, given};
 use crate::world::short;
 
-/// Interval after which the order is given again. A member that was cut off when another replaced it ships until then.
+/// The request is repeated at this interval, which also stops a former shipper that was unreachable when it was
+/// replaced.
 const REPEAT: SignedDuration = SignedDuration::from_hours(24);
-/// Time in which a member notices that it may not write.
+/// Time for a new shipper to run into a permission error. Until then the previous failure is still reported.
 const PROOF: SignedDuration = SignedDuration::from_mins(1);
-/// Time that the first backup may take before people read that the log is not shipped yet.
+/// Time for the base backup before BackupReady reports that the log is not shipped.
 const START_MAX: SignedDuration = SignedDuration::from_mins(5);
 
 /// Returns why the log is not shipped, if it should be.
@@ -26,7 +27,7 @@ pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>, is_accepted: bool) -> Opti
         stop(draft);
         return None;
     }
-    // The shipping goes on as ordered before until the new destination is accepted.
+    // Shipping to the old destination continues until the new one is validated.
     if !is_accepted {
         return None;
     }
@@ -51,7 +52,7 @@ pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>, is_accepted: bool) -> Opti
     if let Some(mut tries) = due {
         tries.refused = shipper::unable(draft, scope);
         if tries.refused.contains(&member) {
-            // No member could ship, so each gets another turn.
+            // Every member has failed, so start over.
             tries.refused.clear();
         }
         let before = last.as_ref().filter(|last| last.ask.about != About::NoLog);
@@ -68,7 +69,7 @@ pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>, is_accepted: bool) -> Opti
     words
 }
 
-/// Returns the tries so far if the order is due again, and why the log is not shipped.
+/// Returns the attempts so far if the request is due again, and why the log is not shipped.
 fn follow(draft: &mut Draft<'_>, order: &Order<Shipped>) -> (Option<Tries>, Option<String>) {
     let member = short(order.ask.member);
     let words = match &order.heard {
@@ -100,7 +101,7 @@ fn follow(draft: &mut Draft<'_>, order: &Order<Shipped>) -> (Option<Tries>, Opti
             return (is_due.then(Tries::default), None);
         }
         Heard::Failed(failure) => {
-            // A member that restarts is back in a moment.
+            // Do not report a member that is only restarting.
             let is_long = failures(order, failure) > 2;
             let words = format!("log shipping from {member} is failing: {}", failure.words);
             let words = is_long.then_some(words).or_else(|| said(draft));
@@ -110,14 +111,14 @@ fn follow(draft: &mut Draft<'_>, order: &Order<Shipped>) -> (Option<Tries>, Opti
     (None, words)
 }
 
-/// Returns the last reason why the log is not shipped. The reason stands until a member ships the log.
+/// Returns the last reported shipping error. It remains until a member ships successfully.
 fn said(draft: &Draft<'_>) -> Option<String> {
     draft.plan.backup().unshipped_since?;
     let said = &draft.recorded.conditions;
     message(said, ConditionType::BackupReady, Reason::LogNotShipped).map(str::to_owned)
 }
 
-/// Tells the shipping member to stop, and then records that none ships.
+/// Stops the shipper, then removes it from status.
 pub fn stop(draft: &mut Draft<'_>) {
     draft.note_backup(|known| known.unshipped_since = None);
     let Some(member) = draft.plan.backup().shipper else {

@@ -1,10 +1,8 @@
-//! Adopts the volumes of a cluster that was deleted, or whose status was lost. Every volume is opened
-//! read-only and its member reports. Only then is it decided which members start.
+//! Adopts the volumes of a cluster that was deleted or lost its status. Each volume is first inspected read-only.
 //!
-//! The members that start are the voters and learners of the newest configuration found on any volume. A
-//! quorum of every half of that configuration must be present and undamaged. If the configuration may not have
-//! been committed, the newest committed one counts as well, as in a joint change: it needs a quorum too, and
-//! its members start too.
+//! The members of the newest membership on any volume are then started. Both of its voter sets need a quorum of intact
+//! volumes. If that membership may be uncommitted, the newest committed one is treated the same way, as in joint
+//! consensus.
 
 use std::collections::BTreeSet;
 
@@ -38,8 +36,8 @@ pub fn plan(draft: &mut Draft<'_>, cluster_id: &str, members: &[MemberId]) {
     }
 }
 
-/// Returns what a member has found on its own volume. None while the member still reads it, because an early
-/// answer could hide the newest configuration.
+/// Returns `None` until the member has read its whole volume, because a partial report could hide the newest
+/// membership.
 fn inspected<'a>(draft: &Draft<'a>, member: MemberId) -> Option<&'a Report> {
     let volume = draft.observed.volume_of(member)?;
     let report = draft.observed.report_of(member)?;
@@ -95,13 +93,13 @@ fn decide(draft: &mut Draft<'_>, cluster_id: &str, reports: &[(MemberId, &Report
     draft.plan.progress.membership = Some(committed.unwrap_or(newest).clone());
 }
 
-/// Continues a bootstrap that never reached `initialize`: its volumes are stamped but hold no configuration.
-/// The whole first set must be present, because a missing member could have been initialized.
+/// Resumes a bootstrap that never reached `initialize`. All founders must be present, because a missing one could have
+/// been initialized.
 fn first_set(draft: &mut Draft<'_>, cluster_id: &str, reports: &[(MemberId, &Report)]) {
     let mut refused = reports.iter();
     if let Some((member, report)) = refused.find(|(_, report)| report.phase == Phase::Damaged) {
-        // The damaged volume may hold the only data left: an interrupted recovery may have given it to a
-        // member that never started.
+        // The damaged volume may hold the only remaining data, if an interrupted recovery reassigned it to a member
+        // that never started.
         return draft.wait(Waiting::Damaged(*member, report.damage.clone()));
     }
     let untouched = reports.iter().all(|(_, report)| report.is_empty());

@@ -1,5 +1,5 @@
-//! Starts the first voters: every volume is stamped, then `initialize` is called with the whole recorded set.
-//! A retry uses the same set.
+//! Bootstraps a new store: formats the founders' volumes, then calls `initialize` with the founders recorded in status,
+//! so that a retry uses the same set.
 
 use crds::MemberId;
 use crds::job::{BootstrapStep, Job};
@@ -10,7 +10,6 @@ use crate::jobs::draft::Draft;
 use crate::jobs::waiting::Waiting;
 use crate::world::{Phase, VolumeState};
 
-/// Decides the first voters of a store.
 pub fn begin(draft: &mut Draft<'_>, cluster_id: &str, founders: Vec<MemberId>) {
     draft.begin(Job::Bootstrap(BootstrapStep::Format(founders.clone())));
     draft.note_identity(cluster_id, founders, false);
@@ -39,8 +38,7 @@ pub fn plan(draft: &mut Draft<'_>) {
     }
 }
 
-/// Ends a bootstrap, an adoption, a recovery or a restore once there is a leader and its configuration is not
-/// joint.
+/// Completes a bootstrap, adoption, recovery or restore once there is a leader outside joint consensus.
 fn end(draft: &mut Draft<'_>) {
     use Job::{Adopt, Bootstrap, Recover, RecoverClaims, Restore};
     let Some(Bootstrap(_) | Adopt(_) | Recover(_) | RecoverClaims(_) | Restore(_)) = draft.job()
@@ -56,8 +54,8 @@ fn end(draft: &mut Draft<'_>) {
     }
 }
 
-/// Stamps and labels the blank volumes of these members. Returns true once all volumes are labelled, and every
-/// member reports right now that its volume is stamped and undamaged.
+/// Formats and labels blank volumes. Returns true once all are labelled and every member currently reports its volume
+/// as formatted and intact.
 pub fn stamp(draft: &mut Draft<'_>, members: &[MemberId]) -> bool {
     let (mut all, mut unheard) = (true, Vec::new());
     for member in members {
@@ -83,8 +81,8 @@ fn is_stamped(draft: &mut Draft<'_>, member: MemberId, unheard: &mut Vec<MemberI
         // `healing` reports this volume as lost.
         _ if !draft.is_the_one(volume) => {}
         Phase::Starting => unheard.push(member),
-        // The member may have voted once its volume is labelled, or once `initialize` may have been called. So this
-        // blank disk means that its data is lost.
+        // The member may have voted once its PVC is labelled or `initialize` may have been called, so a blank disk
+        // means data loss.
         Phase::Blank if is_labelled || draft.is_initializing() => {
             draft.wait(Waiting::VolumeLost(member));
         }

@@ -1,17 +1,15 @@
-//! Begins a store with volumes that came back under other claims: from a snapshot, from a backup tool, or
-//! because somebody has bound a kept PersistentVolume again. The user names the claims in
-//! `spec.recovery.fromClaims`.
+//! Recovers a store from volumes that came back under new PVCs: from a snapshot, a backup tool or a rebound
+//! PersistentVolume. The user lists the PVCs in `spec.recovery.fromClaims`.
 //!
 //! ```text
 //! label PVCs ─▶ inspect, as in an adoption ─▶ pick the most recent log ─▶ Rewrite ─▶ Start
 //! ```
 //!
-//! The volumes may be copies from different moments, and the originals may still be in use. So no member goes
-//! on under its old id: the store gets an identity of its own and a higher incarnation, like a restored one.
-//! The other claims are kept.
+//! The volumes may be copies from different times, and the originals may still be in use. So no member ID is reused:
+//! like a restored store, this one gets its own identity and a higher incarnation. The other PVCs are retained.
 //!
-//! Each claim that was taken is annotated with its UID. When a cluster is created again with the same spec,
-//! the annotation tells that the store has long begun, and the newer volumes are adopted.
+//! Each adopted PVC is annotated with its own UID. If the cluster is later recreated with the same spec, the annotation
+//! shows that the recovery already happened, and the newer volumes are adopted instead.
 
 use std::collections::BTreeSet;
 
@@ -25,7 +23,7 @@ use crate::jobs::recover::incarnation::{are_read, raise};
 use crate::jobs::waiting::Waiting;
 use crate::world::{Phase, Report, Volume, VolumeState, uid};
 
-/// Labels the claims that the user has named as volumes of this cluster. Returns true while that is not done.
+/// Labels the listed PVCs as this cluster's. Returns true while that is in progress.
 pub fn take(draft: &mut Draft<'_>) -> bool {
     let (cluster, observed) = (draft.cluster, draft.observed);
     let named = &cluster.spec.recovery.from_claims;
@@ -47,7 +45,7 @@ pub fn take(draft: &mut Draft<'_>) -> bool {
         draft.wait(Waiting::VolumesBeforeClaims(names));
         return true;
     }
-    // Members that inspect the volumes under their old labels hold the locks.
+    // Pods that inspect the volumes under their old labels still hold the locks.
     if !are_read(draft, |_| true) {
         return true;
     }
@@ -67,8 +65,7 @@ fn is_own(draft: &Draft<'_>, volume: &Volume) -> bool {
     uid(draft.cluster) == volume.cluster_id
 }
 
-/// Begins with the volume that reaches furthest, once all named ones were read. Returns false if an ordinary
-/// adoption has to decide.
+/// Starts from the volume with the most recent log. Returns false if a normal adoption applies instead.
 pub fn begin(draft: &mut Draft<'_>, reports: &[(MemberId, &Report)]) -> bool {
     let (observed, named) = (draft.observed, &draft.cluster.spec.recovery.from_claims);
     let is_taken = |member: MemberId| {
@@ -76,8 +73,8 @@ pub fn begin(draft: &mut Draft<'_>, reports: &[(MemberId, &Report)]) -> bool {
         volume.is_some_and(|volume| volume.is_taken && is_own(draft, volume))
     };
     let is_refused = |report: &Report| matches!(report.phase, Phase::Damaged | Phase::Blank);
-    // A volume that is not taken, or that its member accepts, is of a store that has begun, and status was
-    // lost since.
+    // A volume that was not adopted this way, or that its member accepts, belongs to a running store that has only lost
+    // its status.
     let mut all = reports.iter();
     if !all.all(|(member, report)| is_taken(*member) && is_refused(report)) {
         return false;
@@ -126,7 +123,7 @@ pub fn begin(draft: &mut Draft<'_>, reports: &[(MemberId, &Report)]) -> bool {
     true
 }
 
-/// Says how to go on where an adoption is not possible.
+/// Suggests `spec.recovery.fromClaims` when an adoption is not possible.
 pub fn offer(draft: &mut Draft<'_>, reports: &[(MemberId, &Report)]) {
     let claims = reports.iter().filter_map(|(member, report)| {
         let is_readable = report.stamped.is_some() || report.phase == Phase::Recovering;

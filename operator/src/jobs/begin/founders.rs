@@ -1,9 +1,8 @@
-//! Gives founders other volumes, as long as the store has not begun: nothing was written to any volume yet but a
-//! stamp. A claim may ask for what the spec no longer asks for, somebody may have deleted it, or it may have got a
-//! volume that holds something else.
+//! Replaces founders (the initial voters) whose volume is unusable, as long as the store is not initialized. The PVC
+//! may no longer match the spec, may have been deleted, or may be bound to a volume with other data.
 //!
-//! An id never gets a second volume, so a new member takes the place of the founder. A volume that may hold anything
-//! is set aside and never deleted.
+//! A member ID never gets a second volume, so the founder gets a new ID. A volume that may hold data is retired, never
+//! deleted.
 
 use crds::job::{BootstrapStep, Job};
 use crds::{MemberId, quantity};
@@ -13,7 +12,7 @@ use crate::jobs::draft::Draft;
 use crate::resources::volume_claim;
 use crate::world::{Life, Phase, Report, Volume, VolumeState};
 
-/// Most volumes that are set aside for one store. If each new one seems to hold something else, the cause is another.
+/// Stop retiring volumes after this many. If every new volume seems to hold other data, the cause is elsewhere.
 const SET_ASIDE_MAX: usize = 7;
 
 pub fn plan(draft: &mut Draft<'_>) {
@@ -32,14 +31,13 @@ pub fn plan(draft: &mut Draft<'_>) {
     }
 }
 
-/// Whether a founder can only begin with another volume.
 fn is_unfit(draft: &Draft<'_>, founder: MemberId) -> bool {
     let had_one = draft.recorded_volume(founder).is_some();
     let Some(volume) = draft.observed.volume_of(founder) else {
         return had_one;
     };
     if volume.state == VolumeState::Retired {
-        // A user may take the label off again.
+        // The user may remove the label again.
         return false;
     }
     if volume.life == Life::Deleting || !draft.is_the_one(volume) {
@@ -51,7 +49,7 @@ fn is_unfit(draft: &Draft<'_>, founder: MemberId) -> bool {
     if is_refused && volume.state == VolumeState::Unformatted && aside.count() < SET_ASIDE_MAX {
         return true;
     }
-    // The member on a volume that exists looks first at what it holds.
+    // If the PVC is bound, let the member inspect it first.
     let is_read = volume.capacity_bytes.is_none() || phase.is_some() || draft.is_overdue();
     is_read && !is_as_asked(draft, volume)
 }
@@ -63,7 +61,7 @@ fn is_as_asked(draft: &Draft<'_>, volume: &Volume) -> bool {
         && size.is_none_or(|size| volume.requested_bytes <= size)
 }
 
-/// Clears up after members that are founders no more.
+/// Cleans up after replaced founders.
 fn leave(draft: &mut Draft<'_>) {
     let (observed, identity) = (draft.observed, draft.identity);
     let is_left = |member: MemberId, cluster_id: &String| {

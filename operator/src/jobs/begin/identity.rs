@@ -1,7 +1,7 @@
-//! Decides which store this cluster is. An empty status does not mean a new cluster while a volume with the
-//! cluster's name was ever stamped: backup tools, `kubectl replace --force` and re-creation all lose status.
+//! Determines the identity of the cluster's store, and records it before anything else happens.
 //!
-//! The decision is recorded before anything else is done.
+//! An empty status does not imply a new cluster if a formatted volume with its name exists: backup tools, `kubectl
+//! replace --force` and recreation all drop the status.
 
 use std::collections::BTreeSet;
 
@@ -30,8 +30,7 @@ pub fn plan(draft: &mut Draft<'_>) {
     volumes.retain(|volume| volume.state != VolumeState::Retired);
     let mut formatted = volumes.clone();
     formatted.retain(|volume| volume.state == VolumeState::Formatted);
-    // An unformatted volume of a later incarnation is left from a restore in place that did not end. It is not
-    // part of the store.
+    // An unformatted volume of a later incarnation is left over from an unfinished in-place restore.
     let is_beside = |volume: &Volume| {
         let is_earlier = |other: &&Volume| {
             other.cluster_id == volume.cluster_id
@@ -41,7 +40,7 @@ pub fn plan(draft: &mut Draft<'_>) {
     };
     volumes.retain(|volume| !is_beside(volume));
     if let Some(Restore::Pending | Restore::Ordered(_)) = &draft.observed.restore {
-        // A restore must not adopt the store that an earlier cluster of this name has left.
+        // A restore must not adopt the store of a previous cluster with this name.
         let earlier = formatted.iter();
         let earlier = earlier.filter(|volume| volume.cluster_id != uid(draft.cluster));
         let names: Vec<String> = earlier.map(|volume| volume.name.clone()).collect();
@@ -59,7 +58,7 @@ pub fn plan(draft: &mut Draft<'_>) {
         return draft.wait(Waiting::VolumesOfSeveralClusters(ids.collect()));
     }
     let Some((cluster_id, _)) = ids.pop_first() else {
-        // The id of a new store is the UID of the cluster object, so two operators cannot choose different ones.
+        // A new store's ID is the cluster's UID, so concurrent operators agree on it.
         let first = MemberId::new(FIRST_INCARNATION, draft.next_number());
         return match draft.cluster.spec.restored_by {
             Some(_) => restore::begin(draft),
@@ -72,7 +71,7 @@ pub fn plan(draft: &mut Draft<'_>) {
         let first = members[0];
         match draft.cluster.spec.restored_by {
             Some(_) => restore::resume(draft, &cluster_id, first),
-            // No volume was ever stamped, so no configuration exists anywhere, and the same founders begin again.
+            // No volume was ever formatted, so no membership exists and the bootstrap can restart.
             None => found(draft, &cluster_id, first),
         }
     } else if someone_serves {
@@ -85,13 +84,13 @@ pub fn plan(draft: &mut Draft<'_>) {
     }
 }
 
-/// Begins with as many founders as the spec asks for, numbered from the first one.
+/// Bootstraps `spec.replicas` founders, numbered from `first`.
 fn found(draft: &mut Draft<'_>, cluster_id: &str, first: MemberId) {
     let founders = (first.0..).take(draft.replicas()).map(MemberId);
     bootstrap::begin(draft, cluster_id, founders.collect());
 }
 
-/// Asks the leader of the members that run who belongs to the store, and stops nothing.
+/// Rebuilds a lost status from the running leader, without stopping anything.
 fn ask(draft: &mut Draft<'_>, cluster_id: &str) {
     let Some(leader) = draft.leader else {
         draft.wait(Waiting::LostStatusWithoutLeader);
@@ -106,7 +105,7 @@ fn ask(draft: &mut Draft<'_>, cluster_id: &str) {
     draft.note_membership();
 }
 
-/// Returns the pods and volumes of an earlier cluster of this name that are still being removed.
+/// Returns the pods and PVCs of a previous cluster with this name that are still being deleted.
 fn earlier_objects(draft: &Draft<'_>) -> Vec<String> {
     let pods = draft.observed.pods.values();
     let pods = pods.filter(|pod| pod.owner == Owner::Other);

@@ -1,4 +1,4 @@
-//! Finds out which store a cluster is, and begins or adopts it.
+//! Brings a store up for the first time: determines its identity, then bootstraps it or adopts existing volumes.
 
 pub mod adoption;
 pub mod bootstrap;
@@ -6,5 +6,5 @@ pub mod claims;
 pub mod founders;
 pub mod identity;
 
-/// The first incarnation of a new cluster. Restores and recoveries take higher ones.
+/// An incarnation is the cluster's epoch. Each restore or recovery starts a higher one.
 pub const FIRST_INCARNATION: u16 = 1;

@@ -1,9 +1,10 @@
-//! Tells the store who may do what, when the spec, the issuer of tokens or its keys differ from what it was told.
+//! Sends the access rules to the store whenever the spec, the token issuer or its keys change.
 //!
-//! A store that begins gets the rules before it is initialized, and serves nobody until they count. If the spec has no
-//! rules, only a store that may have some is told so.
+//! A new store gets its rules before initialization and serves nobody until they apply. Without `spec.access`,
+//! authorization is explicitly disabled only on a store that may have rules.
 //!
-//! Containers beside members get their token with a pod. Until each of them has one, the store keeps its last rules.
+//! In sidecar mode, app containers get their token only with a new pod. The store keeps its previous rules until all
+//! have one.
 
 use crds::conditions::get;
 use crds::{ConditionType, MemberId};
@@ -16,9 +17,9 @@ use crate::world::{
     App, ClientSecret, Leader, Pod, PodPhase, Signer, audiences, digest, unknown_keys,
 };
 
-/// The first feature level at which a store has rules of access.
+/// The feature level that introduced access rules.
 const LEVEL: u32 = 5;
-/// Pause before a missing Secret is read again, because no event tells that it is there.
+/// Poll interval for a missing Secret, because Secrets are not watched.
 const LOOK_AGAIN: SignedDuration = SignedDuration::from_secs(20);
 
 pub fn plan(draft: &mut Draft<'_>) {
@@ -31,7 +32,7 @@ pub fn plan(draft: &mut Draft<'_>) {
     };
 }
 
-/// Tells founders the rules, so that their store begins with them.
+/// Sends the rules to the founders, so that the store enforces them from the start.
 pub fn begin(draft: &mut Draft<'_>, founders: &[MemberId]) {
     let rules = wanted(draft);
     for &member in founders.iter().filter(|_| rules.is_some()) {
@@ -55,7 +56,7 @@ fn follow(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<Ruled> {
     }
     if !is_told(draft) {
         tell(draft, leader.id);
-        // The condition stays as it was until the store has answered.
+        // Leave the condition unchanged until the store responds.
         return None;
     }
     let told = observed.answers.told_rules.as_ref();
@@ -75,8 +76,8 @@ fn follow(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<Ruled> {
     })
 }
 
-/// Returns the members beside which containers have no token that the rules admit. The pod of a member that was replaced
-/// may stay on a lost node for ever, so it does not count.
+/// Returns the members whose app containers have no token with an accepted audience. Pods of removed members are
+/// ignored, because they can stay on a lost node forever.
 fn without_token(draft: &Draft<'_>, leader: &Leader<'_>) -> Vec<MemberId> {
     let audiences = audiences(draft.cluster);
     let lacks = |app: &App| {
@@ -92,7 +93,7 @@ fn without_token(draft: &Draft<'_>, leader: &Leader<'_>) -> Vec<MemberId> {
 
 fn open(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<Ruled> {
     let had_rules = get(&draft.recorded.conditions, ConditionType::AccessReady).is_some();
-    // A restored store lets nobody in if its backup had rules.
+    // A restored store denies all access if its backup had rules.
     let may_have_rules = had_rules || draft.plan.progress.restored.is_some();
     if may_have_rules && leader.raft.feature_level >= LEVEL && !is_told(draft) {
         tell(draft, leader.id);
@@ -104,7 +105,7 @@ fn open(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<Ruled> {
 fn tell(draft: &mut Draft<'_>, member: MemberId) {
     let rules = wanted(draft);
     draft.act(MemberAction::SetAccess { member, rules });
-    // No event reports the answer.
+    // No watch reports the response.
     draft.wake_at(draft.now);
 }
 
@@ -115,7 +116,7 @@ fn is_told(draft: &Draft<'_>) -> bool {
     })
 }
 
-/// Returns a hash of everything that the store is told. None: it is open.
+/// Returns a hash of the rules and the issuer. `None` disables authorization.
 fn wanted(draft: &Draft<'_>) -> Option<String> {
     let access = draft.cluster.spec.access.as_ref()?;
     let issuer = draft.observed.signer.issuer();

@@ -1,5 +1,5 @@
-//! Corrects outdated pods that do not run, at once and also in the middle of another operation. So a wrong spec can
-//! always be corrected. `rollout` makes the same changes to pods that run, one at a time.
+//! Updates outdated pods that are not running, immediately and even during another operation, so that a bad spec can
+//! always be fixed. `rollout` applies the same updates to running pods, one at a time.
 
 use crds::MemberId;
 use crds::job::{Job, JoinStep};
@@ -10,8 +10,7 @@ use crate::jobs::roster::Seat;
 use crate::jobs::wanted::Due;
 use crate::world::{Leader, Pod, Start};
 
-/// Whether changing this pod does no harm: it does not run, or has never had a vote. The change
-/// is refused when the pod or the cluster object has moved since.
+/// Whether the pod can change without affecting the quorum: it is not running, or has never voted.
 pub fn is_idle(draft: &Draft<'_>, pod: &Pod, seat: Seat) -> bool {
     let is_alive = |leader: Leader<'_>| leader.is_alive(pod.member);
     let never_voted = match (seat, draft.job()) {
@@ -27,13 +26,13 @@ pub fn is_idle(draft: &Draft<'_>, pod: &Pod, seat: Seat) -> bool {
         || (!pod.runs() && !draft.leader.is_some_and(is_alive))
 }
 
-/// Whether the volume would be deleted with the pod, because its claim is being deleted. Another image is set in place.
+/// Whether the change would delete a pod whose PVC is terminating, and so lose the volume. Image changes happen in
+/// place.
 pub fn ends_volume(draft: &Draft<'_>, member: MemberId, due: Due) -> bool {
     due == Due::Template && draft.observed.is_volume_going(member)
 }
 
-/// Corrects a pod that does not run, and notes another name of the same image. Returns true if another pod is about to
-/// replace it.
+/// Updates an idle pod, or the image annotation of any pod. Returns true if the member is about to restart.
 pub fn pod(draft: &mut Draft<'_>, pod: &Pod, seat: Seat) -> bool {
     match draft.wanted.due(pod) {
         Some(Due::Name) => draft.act(set_image(draft, pod, None, Cost::Nothing)),
@@ -49,8 +48,7 @@ pub fn pod(draft: &mut Draft<'_>, pod: &Pod, seat: Seat) -> bool {
 pub fn renew(draft: &Draft<'_>, pod: &Pod, due: Due, cost: Cost) -> PodAction {
     match due {
         Due::Name | Due::Image => {
-            // The change was taken back before the kubelet has seen it: the running container is right, and is never
-            // replaced.
+            // The change was reverted before the kubelet saw it, so the running container will not be replaced.
             let is_taken_back = pod.started_image == draft.wanted.image;
             let replaces = pod.container.clone().filter(|_| !is_taken_back);
             set_image(draft, pod, replaces, cost)

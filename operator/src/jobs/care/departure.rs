@@ -1,8 +1,8 @@
-//! Has a leader hand over before its member is told to stop: when its node is cordoned or tainted for its removal, and
-//! when its pod is deleted.
+//! Transfers leadership ahead of a shutdown: when the leader's node is cordoned or tainted for removal, or its pod is
+//! deleted.
 //!
-//! A member that is alone in its pod is told at once, and hands over by itself. Beside an app it runs until the app has
-//! ended: it would lead on for as long, and may then have no time left to hand over.
+//! A standalone member gets SIGTERM at once and transfers leadership itself. In sidecar mode it gets SIGTERM only after
+//! the app has exited, which may leave no time for that.
 
 use crate::actions::{Action, MemberAction};
 use crate::jobs::change;
@@ -26,7 +26,7 @@ pub fn plan(draft: &mut Draft<'_>) {
     if outlasts_its_pod && voters.len() > 1 {
         return change::transfer(draft, &leader, voters);
     }
-    // The operation in flight chooses the next leader itself.
+    // A running operation picks the next leader itself.
     if draft.operation().is_none() && observed.must_move(leader.id) {
         let mut stay = voters.clone();
         stay.retain(|voter| !observed.must_move(*voter));

@@ -1,9 +1,8 @@
-//! Fences the members that the spec names. A fenced member answers no client and never leads, but it stays in
-//! the configuration and keeps its vote. The member itself keeps the fence across restarts, and reports
-//! whether it is fenced.
+//! Fences the members in `spec.fenced`. A fenced member serves no clients and never becomes leader, but remains a
+//! voter. The member persists its fence and reports it.
 //!
-//! A fence is set only while another voter can lead. It is lifted even without a leader, because it may be
-//! what keeps a quorum from electing one.
+//! A fence is set only while another voter can lead. It is lifted even without a leader, because it may be what
+//! prevents an election.
 
 use crds::MemberId;
 

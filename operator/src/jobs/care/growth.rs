@@ -1,5 +1,5 @@
-//! Enlarges volumes to the size in the spec, while their members run. Not every storage class supports that. A
-//! refused request is repeated only after a while, in case somebody has fixed the cause.
+//! Expands PVCs online to the size in the spec. Not every storage class supports this, so a rejected request is retried
+//! only occasionally.
 
 use crds::job::{Job, RestoreStep};
 use crds::quantity;
@@ -29,7 +29,7 @@ pub fn plan(draft: &mut Draft<'_>) {
         };
         match (volume.requested_bytes < bytes, volume.capacity_bytes) {
             (true, Some(_)) => grow(draft, volume, bytes, way_out),
-            // A claim can grow once it is bound, which an event reports.
+            // A PVC can only expand once it is bound, which triggers a reconcile.
             (true, None) => draft.wait_for(member, Waiting::VolumesGrowing),
             (false, Some(has)) if has < volume.requested_bytes => {
                 draft.wait_for(member, Waiting::VolumesGrowing)
@@ -52,6 +52,6 @@ fn grow(draft: &mut Draft<'_>, volume: &Volume, bytes: u64, way_out: WayOut) {
     }
     let size = draft.cluster.spec.storage.size.0.clone();
     draft.act(VolumeAction::Grow(volume.seen(), size));
-    // No event reports a refusal, so the next pass checks for one at once.
+    // No watch reports a rejection, so requeue immediately to check for one.
     draft.wake_at(draft.now);
 }

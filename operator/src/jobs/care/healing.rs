@@ -1,8 +1,7 @@
-//! Sees to it that every member of the roster has its certificate, its one volume and a running pod.
+//! Self-healing: ensures that every member of the roster has a certificate, a PVC and a running pod.
 //!
-//! A pod that ended is deleted by UID and made again with the same volume and identity. A volume is made
-//! only for a member that never had one: a missing volume of a member that may have voted is lost, and its
-//! id is never given to an empty disk.
+//! A terminated pod is deleted by UID and recreated with the same volume and identity. A PVC is created only for a
+//! member that never had one: a member that may have voted must never restart on an empty disk.
 
 use crds::MemberId;
 use crds::cluster::{AccessMode, Spread};
@@ -17,14 +16,13 @@ use crate::jobs::roster::Seat;
 use crate::jobs::waiting::Waiting;
 use crate::world::{Life, Owner, Phase, Pod, PodPhase, Start, Trouble, Volume};
 
-/// Shortest time between two pods of a member, so that a node that refuses them at once does not get one after the
-/// other.
+/// Minimum time between two pods of a member, to avoid a hot loop on a node that rejects them.
 const POD_PAUSE: SignedDuration = SignedDuration::from_secs(5);
 
 pub fn plan(draft: &mut Draft<'_>) {
     let mut startable = draft.seats();
     startable.retain(|member, seat| has_volume(draft, *member, *seat));
-    // Actions of one kind stand together, because those run side by side.
+    // Group actions by kind, because adjacent actions of one kind run concurrently.
     for member in startable.keys() {
         certificate(draft, *member);
     }
@@ -59,21 +57,21 @@ fn has_volume(draft: &mut Draft<'_>, member: MemberId, seat: Seat) -> bool {
     loss.is_none()
 }
 
-/// Whether a member can never have had a volume. A founder may have voted from the moment that `initialize`
-/// was about to be called, whether or not anybody was left to record how that ended.
+/// Whether the member cannot have had a volume. A founder may have voted as soon as `initialize` was about to be
+/// called, even if the outcome was never recorded.
 fn is_first(draft: &Draft<'_>, member: MemberId, seat: Seat) -> bool {
     let may_have_voted = draft.identity.initialized || draft.is_initializing();
     draft.recorded_volume(member).is_none() && (!may_have_voted || seat == Seat::Joining)
 }
 
-/// Sees to the certificate and the pod of a member that is on no roster yet.
+/// Ensures the certificate and pod of a member that is not on the roster yet.
 pub fn start(draft: &mut Draft<'_>, member: MemberId, start: Start, seat: Seat) {
     certificate(draft, member);
     pod(draft, member, start, seat);
 }
 
-/// Sees to a member's certificate. Before a pod is made, even a known one is read again: the member could not start if
-/// somebody had deleted the Secret.
+/// Ensures a member's certificate. It is always re-read before a pod is created, because the pod could not start if the
+/// Secret had been deleted.
 pub fn certificate(draft: &mut Draft<'_>, member: MemberId) {
     let known = &draft.observed.credentials.member_expires;
     let is_due =
@@ -87,7 +85,7 @@ pub fn certificate(draft: &mut Draft<'_>, member: MemberId) {
     }
 }
 
-/// Sees to one pod in the wanted start mode. The pods of all members are made at once; none waits for another.
+/// Ensures a pod in the given start mode. Pods are created in parallel, without any ordering between members.
 pub fn pod(draft: &mut Draft<'_>, member: MemberId, start: Start, seat: Seat) {
     let (observed, is_voter) = (draft.observed, seat == Seat::Voter);
     let starting = |members| Waiting::PodsStarting(members, None);
@@ -163,7 +161,7 @@ fn old_node(draft: &Draft<'_>, pod: &Pod) -> &'static str {
     }
 }
 
-/// Returns the storage that was asked for, if the scheduler waits for a volume that nothing provides.
+/// Returns a hint about `spec.storage` if the pod is unschedulable because of an unbound PVC.
 fn missing_volume(draft: &Draft<'_>, volume: &Volume, trouble: &str) -> String {
     let mut of_volume = ["PersistentVolumeClaim", "storageclass"].into_iter();
     let is_of_volume = of_volume.any(|word| trouble.contains(word));
@@ -179,7 +177,7 @@ fn missing_volume(draft: &Draft<'_>, volume: &Volume, trouble: &str) -> String {
     format!("; its PVC is unbound: no {size} volume is available from {class} (spec.storage)")
 }
 
-/// Deletes a pod that ended and only holds its name.
+/// Deletes a terminated pod, so that its name can be reused.
 pub fn clear(draft: &mut Draft<'_>, pod: &Pod) {
     let due = pod.created.checked_add(POD_PAUSE).unwrap_or(draft.now);
     match draft.has_come(due) {

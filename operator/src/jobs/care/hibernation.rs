@@ -1,9 +1,7 @@
-//! Puts a cluster to sleep: no pod runs, and every volume stays. When the cluster wakes, its members return
-//! with the same ids and volumes.
+//! Hibernation: deletes all pods and keeps all PVCs. Members resume with the same IDs and volumes.
 //!
-//! Status records nothing for this. The pods show how far it has come, and without a leader the roster is the
-//! recorded one. Hibernation ends a quorum on purpose, so `apply` reads the cluster object again before it
-//! deletes a pod.
+//! No operation is recorded, because the pods show the progress. Hibernation gives up the quorum on purpose, so it
+//! relies on `apply` rechecking the cluster object before it deletes pods.
 
 use crds::{TaskStoreCluster, TaskStoreClusterStatus};
 
@@ -12,8 +10,7 @@ use crate::jobs::draft::Draft;
 use crate::jobs::waiting::Waiting;
 use crate::world::{Life, Owner};
 
-/// Whether the cluster sleeps or goes to sleep now. A running operation is completed first, and so is a
-/// bootstrap, because only a complete configuration is put to sleep.
+/// Whether the cluster is hibernated or about to be. A running operation or bootstrap completes first.
 pub fn is_asleep(cluster: &TaskStoreCluster, progress: &TaskStoreClusterStatus) -> bool {
     let identity = progress.identity.as_ref();
     cluster.spec.hibernated

@@ -1,6 +1,5 @@
-//! Raises the feature level of the store once every member supports a higher one. The level never falls, and
-//! an image that does not support it can no longer start. So the level does not rise while a member is about
-//! to get another image, which may be an older one.
+//! Raises the store's feature level once every member supports a higher one. This is irreversible and locks out older
+//! images, so it waits while an image change is pending: that could be a rollback.
 
 use crate::actions::MemberAction;
 use crate::jobs::draft::Draft;

@@ -1,5 +1,5 @@
-//! Keeps a store as its spec asks, without an operation: its objects, volumes, pods, certificates, fences and
-//! rules of access.
+//! Routine maintenance that needs no recorded operation: objects, volumes, pods, certificates, fencing and access
+//! rules.
 
 pub mod access;
 pub mod correct;

@@ -1,5 +1,4 @@
-//! Sees to the objects without a state of their own: account, Services, authority and client certificate. Also corrects
-//! who owns them.
+//! Ensures the ServiceAccount, the Services, the CA, the client port's certificate and owner references.
 
 use crds::cluster::VolumePolicy;
 use jiff::{SignedDuration, Timestamp};
@@ -11,7 +10,7 @@ use crate::jobs::draft::Draft;
 use crate::jobs::waiting::Waiting;
 use crate::world::{Drift, Life, Owner, cluster_name};
 
-/// Interval between two looks for a Secret that the spec names and that is missing or useless.
+/// Poll interval for a missing or invalid user-provided Secret.
 const SECRET_RECHECK: SignedDuration = SignedDuration::from_secs(10);
 
 pub fn plan(draft: &mut Draft<'_>, cluster_id: &str) {
@@ -55,7 +54,7 @@ fn set_owner(draft: &mut Draft<'_>, kind: Owned, name: &str, version: &str, owne
     });
 }
 
-/// Returns the owner of the volumes and of the CA, which go with the cluster only if the spec says so.
+/// PVCs and the CA are owned by the cluster only if they should be deleted with it.
 fn owner_of_data(draft: &Draft<'_>) -> Owner {
     match draft.cluster.spec.storage.when_deleted {
         VolumePolicy::Delete => Owner::Ours,
@@ -63,7 +62,7 @@ fn owner_of_data(draft: &Draft<'_>) -> Owner {
     }
 }
 
-/// Sees to the certificates that pods need. One that expires soon is issued again by the same authority.
+/// Ensures the CA and the client port's certificate, and renews them before they expire.
 fn authority(draft: &mut Draft<'_>, cluster_id: &str) {
     let credentials = &draft.observed.credentials;
     let known = credentials.authority.as_ref().filter(|known| {
@@ -78,25 +77,24 @@ fn authority(draft: &mut Draft<'_>, cluster_id: &str) {
         draft.act(CertificateAction::EnsureAuthority);
     }
     let is_own = draft.cluster.spec.tls.secret_name.is_none();
-    // An app or a client outside may need a name that the certificate of the client port lacks.
+    // The spec may require a name that the current certificate lacks.
     let has_names = certificates::needed_names(draft.cluster).is_subset(&credentials.client_names);
     if is_own && (must_issue(draft, credentials.client_expires) || !has_names || is_stale) {
         draft.act(CertificateAction::EnsureClient);
     }
-    // A Secret of the user's is read again after a while, because Secrets are not watched.
+    // Secrets are not watched, so poll.
     if let Some((name, state)) = credentials.useless_secret() {
         draft.wait(Waiting::ClientSecret(name, state));
         draft.wake_at(draft.now + SECRET_RECHECK);
     }
 }
 
-/// Before a pod is made, checks what it mounts: somebody may have deleted that since it was last seen, and the pod
-/// would wait for it for ever.
+/// Rechecks the shared objects that a new pod mounts. If one was deleted, the pod would wait for it forever.
 pub fn look_again(draft: &mut Draft<'_>) {
     if draft.cluster.spec.tls.secret_name.is_some() {
         return;
     }
-    // An app beside its member has the CA mounted too.
+    // In sidecar mode the app also mounts the CA.
     let is_beside = draft.cluster.spec.template.is_some();
     let authority = is_beside.then_some(CertificateAction::EnsureAuthority);
     let client = CertificateAction::EnsureClient;
@@ -107,22 +105,22 @@ pub fn look_again(draft: &mut Draft<'_>) {
     }
 }
 
-/// Whether a certificate is missing or due. The plan wakes when it is due.
+/// Whether a certificate is missing or due for renewal. Otherwise schedules a requeue.
 pub fn must_issue(draft: &mut Draft<'_>, expires: Option<Timestamp>) -> bool {
     let renew_before = draft.observed.lives.renew_before;
     let due = expires.map(|expires| expires.checked_sub(renew_before).unwrap_or(expires));
     let Some(due) = due.filter(|due| *due > draft.now) else {
-        // The next pass learns when the new certificate expires. No watch reports that it is there.
+        // Requeue to learn the new expiry, because Secrets are not watched.
         draft.wake_at(draft.now);
         return true;
     };
-    // A timer over months may fail, and a pass a day costs nothing.
+    // Cap the delay: a timer of several months is unreliable, and a daily reconcile is free.
     draft.wake_at(due.min(draft.now + SignedDuration::from_hours(24)));
     false
 }
 
-/// Sets the owners of volumes as `whenDeleted` says, and takes orphaned pods back. The volumes of an earlier store
-/// never go with this cluster.
+/// Sets PVC owners according to `whenDeleted`, and adopts orphaned pods. PVCs of a previous store are never owned by
+/// this cluster.
 fn owners(draft: &mut Draft<'_>, cluster_id: &str) {
     let volumes = draft.observed.volumes.values();
     for volume in volumes.filter(|volume| volume.life == Life::Present) {

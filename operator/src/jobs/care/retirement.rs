@@ -1,8 +1,7 @@
-//! Removes members that left the configuration, once their removal is committed. The volume is labelled
-//! retired first. Then the certificate and the pod are deleted, and last the volume, if the spec says so.
+//! Cleans up after members whose removal is committed: labels the PVC retired, deletes the certificate and pod, and
+//! finally deletes the PVC if the spec says so.
 //!
-//! The label alone is not enough, because users set it as well. The member's certificate, pod and volume are
-//! deleted only if the configuration of a current leader says that the member has left.
+//! Users can set the label too, so nothing is deleted unless the current leader's membership confirms the removal.
 
 use crds::MemberId;
 use crds::cluster::VolumePolicy;
@@ -33,10 +32,9 @@ pub fn plan(draft: &mut Draft<'_>) {
     }
 }
 
-/// Whether a member is in no configuration and in no operation. Only a current leader can tell, and only if
-/// status already records what it reports. Then an operation that is about to add the member is recorded as
-/// well, and the action is refused if the cluster object has changed since. While this cannot be told, other
-/// phases report the wait: for a leader, for a joint change or for the operation.
+/// Whether a member is in neither the membership nor an operation. This needs a current leader whose report is already
+/// in status. Any operation that is about to add the member is then in status too, or else the action fails its
+/// recheck. Other phases report the wait while this is unknown.
 fn has_left(draft: &Draft<'_>, member: MemberId, cluster_id: &str) -> bool {
     let Some(leader) = draft.serving() else {
         return false;
@@ -50,22 +48,19 @@ fn has_left(draft: &Draft<'_>, member: MemberId, cluster_id: &str) -> bool {
         && !draft.seats().contains_key(&member)
 }
 
-/// Whether the volume was made for a member of this incarnation that never joined, so that it holds no data to
-/// keep.
+/// Whether the volume was created for a member of this incarnation that never joined, and so holds no data.
 fn is_unused(draft: &Draft<'_>, volume: &Volume) -> bool {
     let member = volume.member;
     member.incarnation() == draft.identity.incarnation
         && draft.recorded_volume(member) == Some(&volume.uid)
 }
 
-/// Removes what is left of a retired member: its certificate, its pod, and its volume if the spec says so or
-/// it was never used.
+/// Deletes a retired member's certificate and pod, and its PVC if it was never used or the spec says so.
 fn bury(draft: &mut Draft<'_>, volume: &Volume, has_left: bool) {
     let member = volume.member;
     match draft.observed.pod_of(member) {
         Some(pod) if pod.life == Life::Deleting && !has_left => {}
-        // The node may be gone, so that nobody confirms the end of the pod. If the pod returns, it must not
-        // find a certificate.
+        // The node may be gone, leaving the pod terminating forever. If it comes back, it must not find a certificate.
         Some(pod) if pod.life == Life::Deleting => _ = draft.withdraw_certificate(member),
         Some(pod) if pod.start == Start::Inspect => {
             draft.act(PodAction::Delete(pod.seen(), PodEnd::Inspected));
@@ -82,7 +77,7 @@ fn bury(draft: &mut Draft<'_>, volume: &Volume, has_left: bool) {
     }
 }
 
-/// Deletes a member's certificate and pod. Nothing waits until the kubelet confirms that the pod has ended.
+/// Deletes a member's certificate and pod, without waiting for the pod to terminate.
 fn unplace(draft: &mut Draft<'_>, pod: &Pod) {
     draft.withdraw_certificate(pod.member);
     draft.act(PodAction::Delete(pod.seen(), PodEnd::Retired));

@@ -1,4 +1,4 @@
-//! Replaces the cluster's own CA with a new one, in three steps and without a restart.
+//! Rotates the cluster's CA in three steps, without restarts.
 //!
 //! ```text
 //!            CA expiring, or       all members trust both,     all members use the new CA,
@@ -6,9 +6,9 @@
 //!  one CA ───────────────▶ OldSigns ────────────────▶ NewSigns ────────────────▶ one CA
 //! ```
 //!
-//! `Authorities` says why each step is safe. Only the Secret of the CA holds the current step. Status repeats
-//! it, with the time, before the next step is taken. Nothing else waits for a rotation: a member that is down
-//! or does not report delays it, but neither healing nor a change of the members.
+//! `authorities.rs` explains why each step is safe. The CA Secret is the source of truth for the current step, and
+//! status records it with a timestamp before the next one. A member that is down delays the rotation, but a rotation
+//! never blocks healing or membership changes.
 
 use crds::TaskStoreClusterStatus;
 use crds::status::{Rotation, RotationStep, Tls};
@@ -51,11 +51,11 @@ pub fn plan(draft: &mut Draft<'_>) {
         bundle: known.bundle.clone(),
         to,
     });
-    // The next pass renews the certificates. No event starts it, because Secrets are not watched.
+    // Requeue to renew the certificates, because Secrets are not watched.
     draft.wake_at(draft.now);
 }
 
-/// Returns what status says about the CA that the Secret holds.
+/// Returns `status.tls` for the stored CA.
 fn told(recorded: &TaskStoreClusterStatus, known: &Authority, now: Timestamp) -> Option<Tls> {
     let before = recorded.tls.clone().unwrap_or_default();
     let tls = match known.step {
@@ -75,15 +75,14 @@ fn told(recorded: &TaskStoreClusterStatus, known: &Authority, now: Timestamp) ->
     (tls != Tls::default()).then_some(tls)
 }
 
-/// Whether the user asks for a new CA, or the current one expires soon.
+/// Whether the user requested a rotation or the CA expires soon.
 fn is_due(draft: &Draft<'_>, known: &Authority) -> bool {
     let asked = draft.cluster.spec.tls.rotate.as_ref();
     let near = draft.observed.lives.replace_authority_at(known.expires);
     asked.is_some_and(|word| known.made_for.as_ref() != Some(word)) || near <= draft.now
 }
 
-/// Finds out what the next step waits for. Members that left and members of other incarnations are not on the
-/// roster, so nothing waits for them.
+/// Determines what the next step waits for. Only members on the roster can delay it.
 fn look(draft: &Draft<'_>, known: &Authority, rotation: &Rotation) -> Rotating {
     let (mut unheard, mut behind) = (Vec::new(), Vec::new());
     for member in draft.seats().into_keys() {

@@ -1,4 +1,4 @@
-//! Ends one incarnation of a store and begins the next.
+//! Steps that end one incarnation of a store and start the next.
 
 use std::collections::BTreeSet;
 
@@ -10,8 +10,8 @@ use crate::jobs::draft::Draft;
 use crate::jobs::waiting::Waiting;
 use crate::world::{Life, Pod, PodPhase, Volume};
 
-/// Deletes the pods of earlier incarnations. Returns true once none is left, except those whose end the user
-/// has accepted as unconfirmed.
+/// Deletes the pods of earlier incarnations. Returns true once all are gone or listed in
+/// `spec.recovery.acceptUnconfirmed`.
 pub fn are_gone(draft: &mut Draft<'_>, new: MemberId, source: MemberId, why: PodEnd) -> bool {
     let accepted = &draft.cluster.spec.recovery.accept_unconfirmed;
     let pods = draft.observed.pods.values();
@@ -29,7 +29,7 @@ pub fn are_gone(draft: &mut Draft<'_>, new: MemberId, source: MemberId, why: Pod
     is_done
 }
 
-/// Deletes pods that were started to inspect a volume. Returns true once none of these is left.
+/// Deletes inspection pods. Returns true once all are gone.
 pub fn are_read(draft: &mut Draft<'_>, these: impl Fn(MemberId) -> bool) -> bool {
     let pods = draft.observed.pods.values();
     let pods: Vec<&Pod> = pods.filter(|pod| these(pod.member)).collect();
@@ -54,9 +54,8 @@ pub fn raise(draft: &mut Draft<'_>, cluster_id: &str, new: MemberId) {
     });
 }
 
-/// Retires the volumes of earlier incarnations and deletes their members' certificates. The data is kept. If
-/// somebody starts a member on such a volume, it has no certificate to connect to the others with. Returns
-/// true when nothing is left to do.
+/// Retires the PVCs of earlier incarnations and deletes their members' certificates, so that a member started on one
+/// cannot connect. The data is kept. Returns true when done.
 pub fn retire_others(
     draft: &mut Draft<'_>,
     new: MemberId,

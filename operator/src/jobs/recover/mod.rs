@@ -1,16 +1,15 @@
-//! Recovers from the loss of a majority of voters, and only with the user's consent.
+//! Recovery from quorum loss. It can lose data, so it needs the user's acknowledgement.
 //!
 //! ```text
 //! no leader, no quorum         ─▶ offer: survivors, loss, nonce     the nonce identifies exactly these survivors
 //! spec.recovery.acknowledge    ─▶ StopMembers ▶ Rewrite ▶ Start     then a normal scale-out
 //! ```
 //!
-//! The new incarnation is above all that are seen here, and above those that a survivor finds in the bucket.
+//! The new incarnation is higher than any seen in the cluster or found in the bucket.
 //!
-//! Until the first pod is deleted, the nonce becomes void if there is a leader, another survivor or another
-//! end of a log. The new incarnation is recorded once every pod of the lost one is gone, or once the user has
-//! accepted that nobody can confirm this. From then on no member of the lost incarnation gets a pod, and their
-//! volumes are retired.
+//! Until the first pod is deleted, a new leader, another survivor or a changed log invalidates the nonce. The new
+//! incarnation is recorded once all old pods are gone, or the user has accepted that this cannot be confirmed. From
+//! then on, old members get no pods and their PVCs are retired.
 
 pub mod incarnation;
 pub mod survivors;
@@ -34,7 +33,7 @@ pub fn plan(draft: &mut Draft<'_>) -> bool {
     match draft.job().cloned() {
         Some(Job::Recover(RecoverStep::StopMembers(heir))) => stop(draft, heir),
         Some(Job::Recover(RecoverStep::Rewrite(heir))) => {
-            // Another operator may have created an old pod again, because it acted late.
+            // A stale operator may have recreated an old pod.
             if are_gone(draft, heir.new, heir.source, PodEnd::QuorumLost)
                 && rewrite(draft, heir, Start::Rewrite { from: heir.source }, None)
             {
@@ -57,7 +56,7 @@ pub fn plan(draft: &mut Draft<'_>) -> bool {
     true
 }
 
-/// Offers a recovery from what is left, and begins it once the user has acknowledged exactly this offer.
+/// Offers a recovery, and starts it once the user has acknowledged exactly this offer.
 fn offer(draft: &mut Draft<'_>) -> bool {
     let offer = match assess(draft) {
         Assessed::Quorate => {
@@ -87,7 +86,7 @@ fn offer(draft: &mut Draft<'_>) -> bool {
     true
 }
 
-/// Deletes every pod, and waits until all are gone or the user has accepted that nobody can confirm it.
+/// Deletes all pods and waits until they are gone or accepted as unconfirmed.
 fn stop(draft: &mut Draft<'_>, heir @ Heir { new, source }: Heir) {
     let observed = draft.observed;
     let given = &draft.cluster.spec.recovery.acknowledge;
@@ -102,7 +101,7 @@ fn stop(draft: &mut Draft<'_>, heir @ Heir { new, source }: Heir) {
     let is_untouched = survivors.iter().all(has_pod);
     let is_as_shown = match is_untouched {
         true => matches!(assess(draft), Assessed::Lost(now) if now.nonce == offer.nonce),
-        // A survivor's pod is gone. Every member that still answers must be in the offer, with the same end of its
+        // A survivor's pod is already gone. Every member that still responds must be in the offer, with an unchanged
         // log.
         false => reaches(observed, draft.identity).all(|(member, reach)| {
             let shown = survivors.iter().find(|survivor| survivor.id == member);
@@ -121,8 +120,8 @@ fn stop(draft: &mut Draft<'_>, heir @ Heir { new, source }: Heir) {
     }
 }
 
-/// Turns the survivor's volume into that of the only voter. All other volumes are retired only after that,
-/// because until then they may hold the only data left. Returns true once all of that is done.
+/// Rewrites the survivor's volume for the new sole voter. Other volumes are retired only afterwards, because until then
+/// they may hold the only usable data. Returns true when done.
 fn rewrite(draft: &mut Draft<'_>, heir: Heir, start: Start, kept_for: Option<MemberId>) -> bool {
     let (observed, Heir { new, source }) = (draft.observed, heir);
     if observed.volume_of(new).is_none() {

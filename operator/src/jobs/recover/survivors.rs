@@ -1,5 +1,4 @@
-//! Assesses what is left of a cluster without a leader: which members answer, how far their logs reach, and
-//! what would be lost.
+//! Assesses a cluster without a leader: which members respond, where their logs end, and what a recovery would lose.
 
 use std::cmp::Reverse;
 
@@ -12,18 +11,18 @@ use crate::jobs::draft::Draft;
 use crate::jobs::loss;
 use crate::world::{Observed, Phase, Reach, Report, list, quorum, short};
 
-/// Wait before a recovery is offered, so that members that only restart can answer first.
+/// Delay before offering a recovery, so that restarting members can come back first.
 pub const OFFER_AFTER: SignedDuration = SignedDuration::from_secs(30);
 
 pub enum Assessed {
-    /// A member leads, or enough voters answer to elect one.
+    /// There is a leader, or enough voters respond to elect one.
     Quorate,
-    /// No remaining member has reported how far its log reaches.
+    /// No member has reported its log position.
     Unheard,
     Lost(RecoveryOffer),
 }
 
-/// Assesses which members answer, of the newest configuration that anybody knows.
+/// Uses the newest membership that status or any member knows.
 pub fn assess(draft: &Draft<'_>) -> Assessed {
     let (observed, identity) = (draft.observed, draft.identity);
     if draft.leader.is_some() || !identity.initialized {
@@ -83,7 +82,7 @@ pub fn assess(draft: &Draft<'_>) -> Assessed {
     Assessed::Lost(offer)
 }
 
-/// Returns the members of this incarnation that answer and can read their disks, and how far each log reaches.
+/// Returns the log position of each member of this incarnation that responds and can read its disk.
 pub fn reaches<'a>(
     observed: &'a Observed,
     identity: &'a Identity,
@@ -97,8 +96,7 @@ pub fn reaches<'a>(
         })
 }
 
-/// Whether a member can read its disk. It votes now, or will once it has read its log or got an image that is
-/// not too old.
+/// Whether a member can vote now, or will once it has replayed its log or got a newer image.
 fn is_sound(report: &Report) -> bool {
     matches!(
         report.phase,
@@ -106,8 +104,7 @@ fn is_sound(report: &Report) -> bool {
     )
 }
 
-/// Returns a text that stands for exactly these survivors and this loss. If a majority returns in between, the
-/// next loss gets another one.
+/// Identifies exactly these survivors and this quorum loss. A later loss gets a different nonce.
 fn nonce(identity: &Identity, offer: &RecoveryOffer) -> String {
     let mut hasher = blake3::Hasher::new();
     hasher.update(identity.cluster_id.as_bytes());

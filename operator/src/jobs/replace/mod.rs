@@ -1,9 +1,9 @@
-//! Replaces a lost voter with a new member, which has a new id and its own volume.
+//! Replaces a lost voter with a new member that has a new ID and its own volume.
 //!
-//! Raft decides who is lost, not the kubelet. The pod of a dead node stays Terminating: its deletion is never
-//! forced, and nothing waits for it. A member that returns before the joint change stays a voter. Replacements
-//! are limited: they begin after `spec.replacement.after`, one at a time and at most
-//! `spec.replacement.maxPerHour` an hour, and they never leave less than a quorum.
+//! Raft decides who is lost, not the kubelet. The pod on a dead node stays Terminating: it is never force-deleted, and
+//! nothing waits for it. A member that returns before the joint change remains a voter. Replacements start after
+//! `spec.replacement.after`, run one at a time, are limited by `spec.replacement.maxPerHour`, and never break the
+//! quorum.
 
 pub mod spread;
 
@@ -20,12 +20,12 @@ use crate::world::Leader;
 
 const HOUR: SignedDuration = SignedDuration::from_hours(1);
 
-/// Returns the lost voter that is replaced now, or what a replacement waits for. None if there is nothing to tell.
+/// Returns the voter to replace now, or what its replacement waits for. `None` if there is nothing to report.
 fn verdict(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<Result<MemberId, Waiting>> {
     let lost = leader.voters().iter();
     let lost = lost.filter_map(|voter| Some((*voter, draft.lost_since(leader, *voter)?)));
     let mut lost: Vec<(MemberId, Timestamp)> = lost.collect();
-    // Voters that the leader does not reach come first, because they no longer vote.
+    // Unreachable voters come first, because they no longer vote.
     lost.sort_by_key(|(member, since)| (leader.is_alive(*member), *since, *member));
     let (first, _) = *lost.first()?;
     if leader.voters().len() == 1 {
@@ -34,7 +34,7 @@ fn verdict(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<Result<MemberId
     let due = lost.iter().map(|(it, since)| (draft.due(*it, *since), *it));
     let (due, later): (Vec<_>, Vec<_>) = due.partition(|(at, _)| *at <= draft.now);
     let Some((_, member)) = due.into_iter().find(|(_, it)| may_go(leader, *it)) else {
-        // Lost voters that are due and still vote stay until every other voter is alive. `budget` reports that wait.
+        // A lost voter that still votes stays until all others are alive. `budget` reports that wait.
         let (at, member) = later.into_iter().min()?;
         draft.wake_at(at);
         return Some(Err(Waiting::ReplacementPause { member, at }));
@@ -46,7 +46,6 @@ fn verdict(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<Result<MemberId
     })
 }
 
-/// Begins the replacement of the voter that needs it most.
 pub fn begin(draft: &mut Draft<'_>, leader: &Leader<'_>) {
     let Some(Ok(victim)) = verdict(draft, leader) else {
         return;
@@ -58,16 +57,14 @@ pub fn begin(draft: &mut Draft<'_>, leader: &Leader<'_>) {
     begun.push(Time(now));
 }
 
-/// Reports what a replacement waits for. This runs after the phases whose waits end sooner, so that those come
-/// first.
+/// Reports what a replacement waits for. Runs late, so that shorter waits are listed first.
 pub fn explain(draft: &mut Draft<'_>, leader: &Leader<'_>) {
     if let Some(Err(waiting)) = verdict(draft, leader) {
         draft.wait(waiting);
     }
 }
 
-/// Reports that the only voter cannot be replaced, when there is no leader. No leader will ever report its
-/// loss, because only this voter can lead.
+/// Reports that a sole voter cannot be replaced. Its loss also removes the only leader that could report it.
 pub fn explain_alone(draft: &mut Draft<'_>) {
     if let Some(known) = &draft.plan.progress.membership
         && let [&only] = Vec::from_iter(&known.voters)[..]
@@ -77,8 +74,7 @@ pub fn explain_alone(draft: &mut Draft<'_>) {
     }
 }
 
-/// Whether a lost voter may be removed now. If it still votes, all others must be alive, so that its removal
-/// never costs the quorum.
+/// A voter that still votes is removed only while all others are alive, so that this never costs the quorum.
 fn may_go(leader: &Leader<'_>, victim: MemberId) -> bool {
     !leader.is_alive(victim) || leader.voters().iter().all(|voter| leader.is_alive(*voter))
 }
@@ -90,7 +86,7 @@ fn limited_until(draft: &Draft<'_>) -> Option<Timestamp> {
     latest_first.nth(max.max(1) - 1)?.0.checked_add(HOUR).ok()
 }
 
-/// Whether a replacement is done, or is unwanted and has left nothing to undo.
+/// Whether a replacement has completed or has been fully rolled back.
 pub fn is_over(draft: &mut Draft<'_>, leader: Leader<'_>, old: MemberId, step: &JoinStep) -> bool {
     let joining = Joining::new(leader, step, std::slice::from_ref(&old));
     if joining.is_made() {
@@ -103,8 +99,8 @@ pub fn is_over(draft: &mut Draft<'_>, leader: Leader<'_>, old: MemberId, step: &
     is_undone
 }
 
-/// Whether a replacement is unwanted. The old member may be well and need not move, or may have left already.
-/// Fewer members may be wanted, and a scale-in removes the old one first. Or the new member has failed.
+/// Whether to roll back: the old member has recovered or already left, a scale-in will remove it anyway, or the new
+/// member has failed.
 fn is_unwanted(draft: &mut Draft<'_>, joining: &Joining<'_>, old: MemberId) -> bool {
     let change @ Change { leader, .. } = &joining.change;
     let is_due = leader.voters().contains(&old)
@@ -112,8 +108,8 @@ fn is_unwanted(draft: &mut Draft<'_>, joining: &Joining<'_>, old: MemberId) -> b
     !is_due || draft.replicas() < leader.voters().len() || joining.has_failed(draft)
 }
 
-/// Takes the next step of a replacement. `retirement` sees to the volume and the pod of the old member. A lost member
-/// may have neither, so its certificate is deleted here.
+/// `retirement` handles the old member's PVC and pod. A lost member may have neither, so its certificate is deleted
+/// here.
 pub fn advance(draft: &mut Draft<'_>, leader: Leader<'_>, old: MemberId, step: &JoinStep) {
     let joining = Joining::new(leader, step, std::slice::from_ref(&old));
     let next = if joining.is_made() {

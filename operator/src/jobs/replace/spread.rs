@@ -1,12 +1,11 @@
-//! Moves voters that share a node apart, because the loss of one node must not take two voters.
+//! Rebalances voters that share a node, so that one node failure cannot take down two of them.
 //!
-//! One of them is replaced by a new member, as a lost voter would be, while a node without any of the
-//! cluster's pods is known. The scheduler chooses the new member's node. A move is never urgent. It begins
-//! only when nothing else is to be done and all voters have been well for a while, so that nodes which are
-//! drained one after the other cause one move and not many.
+//! When a free node is known, one of the voters is replaced as if it were lost, and the scheduler places the new
+//! member. A move has the lowest priority and starts only after all voters have been healthy for a while, so that a
+//! rolling node drain causes one move instead of many.
 //!
-//! A move is undone for anything more urgent, and if the new member is no better placed. The second case is
-//! followed by a pause, so that a node which only looks free costs one attempt a day.
+//! A move is rolled back if something more urgent comes up, or if the new member is placed no better. The latter starts
+//! a cooldown, so a node that only looks free costs one attempt a day.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +21,6 @@ use crate::world::Leader;
 
 const PAUSE: SignedDuration = SignedDuration::from_hours(24);
 
-/// Begins a move if no other operation has begun.
 pub fn plan(draft: &mut Draft<'_>) {
     let (Some(leader), Some(_)) = (draft.serving(), &draft.observed.free_node) else {
         return;
@@ -40,7 +38,7 @@ pub fn plan(draft: &mut Draft<'_>) {
     }
 }
 
-/// Whether the replacement in flight moves a voter that is well. Status counts only replacements of lost voters.
+/// Whether the running replacement moves a healthy voter. `status.replacements` lists only those of lost voters.
 fn is_move(draft: &Draft<'_>) -> bool {
     let counted = &draft.plan.progress.replacements;
     draft
@@ -48,7 +46,7 @@ fn is_move(draft: &Draft<'_>) -> bool {
         .is_some_and(|it| !counted.contains(&it.started_at))
 }
 
-/// Returns when the pause after the last failed move ends.
+/// Returns the end of the cooldown after a failed move.
 pub fn spread_paused_until(progress: &TaskStoreClusterStatus) -> Option<Timestamp> {
     let failed_at = progress.spread_failed_at.as_ref()?.0;
     failed_at.checked_add(PAUSE).ok()
@@ -66,8 +64,7 @@ fn is_all_well(draft: &Draft<'_>, leader: &Leader<'_>) -> bool {
         && outdated(draft.cluster, draft.observed).is_empty()
 }
 
-/// Returns when all voters will have been well for long enough: as long as a voter must be lost to be
-/// replaced.
+/// Returns when all voters will have been healthy for `spec.replacement.after`.
 fn well_for_long_at(draft: &Draft<'_>, leader: &Leader<'_>) -> Option<Timestamp> {
     let members = draft.recorded.members.iter();
     let voters = members.filter(|known| leader.voters().contains(&known.id));
@@ -89,7 +86,7 @@ fn most_crowded(draft: &Draft<'_>, leader: &Leader<'_>) -> Option<MemberId> {
     others.max().copied().filter(|_| crowd.len() > 1)
 }
 
-/// Whether a voter that is well is still to be replaced by the new member.
+/// Whether the move should continue.
 pub fn goes_on(draft: &mut Draft<'_>, change: &Change<'_>, victim: MemberId) -> bool {
     is_move(draft) && is_better_off(draft, change) && !is_outranked(draft, &change.leader, victim)
 }
@@ -108,14 +105,14 @@ fn is_better_off(draft: &Draft<'_>, change: &Change<'_>) -> bool {
     })
 }
 
-/// Whether another size is wanted, or another voter must be replaced.
+/// Whether scaling or another voter's replacement takes priority.
 fn is_outranked(draft: &mut Draft<'_>, leader: &Leader<'_>, victim: MemberId) -> bool {
     let voters = leader.voters();
     let mut others = voters.iter().filter(|voter| **voter != victim);
     draft.replicas() != voters.len() || others.any(|other| draft.is_lost_for_good(leader, *other))
 }
 
-/// Records that a move has failed. A move that was undone for something more urgent has not.
+/// Starts the cooldown, unless the move was only preempted.
 pub fn note_end(draft: &mut Draft<'_>, leader: &Leader<'_>, victim: MemberId) {
     if is_move(draft) && !is_outranked(draft, leader, victim) {
         draft.plan.progress.spread_failed_at = Some(Time(draft.now));

@@ -1,15 +1,15 @@
-//! Starts a cluster from the contents of a bucket, as a TaskStoreRestore has ordered.
+//! Starts a new cluster from a backup, as requested by a TaskStoreRestore.
 //!
 //! ```text
 //! Fill ─▶ Start     one volume is restored offline for a single voter; then a normal scale-out
 //! ```
 //!
-//! The new incarnation is above that of the store that was backed up, so tokens and revisions continue above
-//! the old ones. The bucket may already know of a store with this incarnation or a higher one. The member
-//! reports that, and its volume is given to a member of a still higher incarnation.
+//! The new incarnation is higher than the backup's, so that fencing tokens and revisions keep increasing. If the member
+//! reports that the bucket already has that incarnation or a later one, its volume is reassigned to a member of a still
+//! higher one.
 //!
-//! The volume stays blank until the restore is complete, so as long as the member reports a blank disk, the
-//! restore can begin anew. A cluster whose TaskStoreRestore is gone waits. It never starts empty instead.
+//! The volume stays blank until the restore completes, so an interrupted restore can start over. A cluster whose
+//! TaskStoreRestore is missing waits for it and never starts empty.
 
 pub mod in_place;
 
@@ -27,7 +27,7 @@ use crate::jobs::roster::Seat;
 use crate::jobs::waiting::Waiting;
 use crate::world::{Filled, Life, Phase, Report, Restore, RestoreOrder, Start, VolumeState, uid};
 
-/// Wait before the TaskStoreRestore is read again, because no event reports its changes.
+/// Poll interval for the TaskStoreRestore.
 const LOOK_AGAIN: SignedDuration = SignedDuration::from_secs(5);
 
 /// Decides the identity of the restored cluster.
@@ -38,8 +38,8 @@ pub fn begin(draft: &mut Draft<'_>) {
     }
 }
 
-/// Continues after status was lost: the labels of the cluster's volume say which identity was decided. A
-/// volume that an earlier cluster of this name has left does not count.
+/// Resumes after the status was lost, taking the identity from the PVC's labels. PVCs of a previous cluster with this
+/// name are ignored.
 pub fn resume(draft: &mut Draft<'_>, cluster_id: &str, first: MemberId) {
     let is_own = uid(draft.cluster) == cluster_id;
     let is_above = match &draft.observed.restore {
@@ -52,7 +52,7 @@ pub fn resume(draft: &mut Draft<'_>, cluster_id: &str, first: MemberId) {
     }
 }
 
-/// Begins with this member. It gets the blank volume of the one before it, if there was one.
+/// Starts with the member `new`, which inherits the blank volume of `before`.
 fn record(draft: &mut Draft<'_>, cluster_id: &str, new: MemberId, before: Option<MemberId>) {
     draft.begin(Job::Restore(RestoreStep::Fill(First { new, before })));
     raise(draft, cluster_id, new);
@@ -74,7 +74,6 @@ fn ordered<'a>(draft: &mut Draft<'a>) -> Option<&'a RestoreOrder> {
     None
 }
 
-/// Wakes soon to read the TaskStoreRestore again, because its end may change the plan.
 pub fn look_again(draft: &mut Draft<'_>) {
     draft.wake_at(draft.now + LOOK_AGAIN);
 }
@@ -99,7 +98,7 @@ fn fill(draft: &mut Draft<'_>, step: First) {
     if !draft.is_the_one(volume) || volume.state == VolumeState::Retired {
         return draft.wait(Waiting::VolumeLost(first));
     }
-    // A pod that exists has its order. Only a new one needs the TaskStoreRestore.
+    // An existing pod has the request in its arguments. Only a new one needs the TaskStoreRestore.
     if observed.pod_of(first).is_none() && ordered(draft).is_none() {
         return;
     }
@@ -123,7 +122,7 @@ fn fill(draft: &mut Draft<'_>, step: First) {
             _ => draft.step(Job::Restore(RestoreStep::Start(step))),
         }
     } else if observed.restore == Some(Restore::Ended) {
-        // The pod must go, because its next container could still succeed where this one has failed.
+        // Delete the pod, or a restarted container could still complete a restore that was reported as failed.
         draft.end_pod(first, PodEnd::Cancelled);
         ordered(draft);
     } else {
@@ -131,8 +130,7 @@ fn fill(draft: &mut Draft<'_>, step: First) {
     }
 }
 
-/// Gives the new first member the blank volume of the one before it, once that member's pod is gone. Creates a
-/// volume if there is none.
+/// Reassigns the previous member's blank PVC once its pod is gone, or creates a new one.
 fn take_over(draft: &mut Draft<'_>, First { new, before }: First) {
     let volume = before.and_then(|before| draft.observed.volume_of(before));
     let Some(volume) = volume.filter(|volume| volume.life == Life::Present) else {

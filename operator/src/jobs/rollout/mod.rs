@@ -1,21 +1,18 @@
-//! Rolling change: a changed image or pod setting reaches running members, one at a time.
+//! Rolling updates: applies a changed image or pod setting to running members, one at a time.
 //!
-//! The pods alone show how far a rollout has come. A pod is due when its image is not the named one, when it was made
-//! for an earlier `restartedAt`, or when its hash differs from what the revision of its own renderer gives for the
-//! current spec. So a newer operator alone restarts no member. The member whose turn it is is recorded before its pod
-//! changes.
+//! Progress is derived from the pods. A pod is outdated if its image differs from the spec, if it predates
+//! `restartedAt`, or if its hash differs from what its own renderer revision gives for the current spec. An operator
+//! upgrade alone therefore restarts nothing. The next member is recorded in status before its pod changes.
 //!
-//! Members that are not Ready come first, then those behind, then followers, the leader last and after a hand-over. A
-//! member that serves goes down only while all other voters are alive, caught up and Ready, so a bad image stops at the
-//! first. Replacing a pod that does not run does no harm, so `correct` does it at once, also in the middle of another
-//! operation. So a wrong spec can always be corrected.
+//! The order is unready members, lagging members, followers, and finally the leader after a leadership transfer. A
+//! serving member goes down only while all other voters are reachable, caught up and Ready, so a bad image stops at the
+//! first one. `pod_update` updates pods that are not running right away.
 //!
-//! A scale and the replacement of a lost voter go first: they begin as soon as the member whose turn it is has
-//! come back, or is itself lost for good.
+//! Scaling and replacing a lost voter take priority. They start as soon as the current member is back or is itself due
+//! for replacement.
 //!
-//! Containers of the user's beside a member take another image without it, and in turns as well. The next turn
-//! waits until they are Ready, so that a bad one stops at the first too; but only as long as an operation may
-//! take, because what is wrong with them may have nothing to do with the change. Nothing else waits for them.
+//! In sidecar mode, app images are also updated one pod at a time, without restarting the member. The next pod waits
+//! until they are Ready, but only up to the operation's deadline, because the app may be failing for unrelated reasons.
 
 use std::collections::BTreeSet;
 
@@ -33,7 +30,7 @@ use crate::jobs::wanted::{Due, outdated};
 use crate::jobs::{budget, membership};
 use crate::world::{Life, Pod, VolumeState, quorum};
 
-/// Starts, continues or ends a rollout. Status names the member whose turn it is before its pod changes.
+/// Starts, continues or completes a rollout.
 pub fn plan(draft: &mut Draft<'_>) {
     if !draft.identity.initialized {
         return;
@@ -41,7 +38,7 @@ pub fn plan(draft: &mut Draft<'_>) {
     if let Some(member) = current(draft) {
         return review(draft, member);
     }
-    // Half-done changes of the members come before a rollout.
+    // An unfinished membership change takes priority.
     if draft.operation().is_some() || draft.is_changing() {
         return;
     }
@@ -54,7 +51,7 @@ pub fn plan(draft: &mut Draft<'_>) {
     }
 }
 
-/// Returns the member whose turn it is, if a rollout is in flight.
+/// Returns the member being updated, if a rollout is running.
 fn current(draft: &Draft<'_>) -> Option<MemberId> {
     match draft.job()? {
         Job::Rollout(step) => Some(step.member()),
@@ -76,12 +73,12 @@ fn review(draft: &mut Draft<'_>, member: MemberId) {
     match turn(draft) {
         Turn::Of(next) if next == member => {}
         Turn::Of(next) => {
-            // The rollout goes on as the same operation, with the time that one turn may take.
+            // Same operation, with a fresh deadline for the next member.
             draft.step(Job::Rollout(RolloutStep::CloseBudget(next)));
             draft.renew_deadline();
         }
         Turn::Blocked { .. } if is_due => {}
-        // The recorded member has had its turn. Other members may block the next one.
+        // The current member is updated, and others may be blocking the next one.
         Turn::Nobody | Turn::Blocked { .. } if is_settled => draft.finish(),
         Turn::Nobody | Turn::Blocked { .. } => {
             draft.step(Job::Rollout(RolloutStep::Rejoin(member)))
@@ -89,8 +86,8 @@ fn review(draft: &mut Draft<'_>, member: MemberId) {
     }
 }
 
-/// Whether the member is replaced: its pod may run, but its leader has not heard from it for too long. A member whose
-/// container or pod cannot start waits for a corrected spec instead.
+/// Whether the member's pod may be running but the leader has not reached it for too long. A member whose pod cannot
+/// start waits for a fixed spec instead.
 fn is_lost_for_good(draft: &mut Draft<'_>, member: MemberId) -> bool {
     let pod = draft.observed.pod_of(member);
     let may_run = pod.is_some_and(|pod| pod.runs() || pod.life == Life::Deleting);
@@ -98,8 +95,8 @@ fn is_lost_for_good(draft: &mut Draft<'_>, member: MemberId) -> bool {
     leader.is_some_and(|leader| draft.is_lost_for_good(&leader, member))
 }
 
-/// A rollout waits for a scale, because new members are made from the spec as it is and those that leave need not be
-/// changed; and for the replacement of a lost voter, which would block every further turn.
+/// Yields to scaling, because new members get the current spec and removed ones need no update, and to the replacement
+/// of a lost voter, which would block the rollout.
 fn gives_way(draft: &mut Draft<'_>) -> bool {
     let rollout = draft.plan.progress.operation.take();
     membership::plan(draft);
@@ -110,7 +107,7 @@ fn gives_way(draft: &mut Draft<'_>) -> bool {
     gives_way
 }
 
-/// Whether the member serves again, or never can with what it has. Replacing such a member is another job.
+/// Whether the member is serving again, or has lost its volume and needs a replacement instead.
 fn is_back(draft: &Draft<'_>, member: MemberId) -> bool {
     let can_start = draft.own_volume(member).is_some_and(|volume| {
         volume.state != VolumeState::Retired
@@ -122,7 +119,7 @@ fn is_back(draft: &Draft<'_>, member: MemberId) -> bool {
         || (is_caught_up && draft.observed.is_ready(member))
 }
 
-/// Returns which trouble of the containers around this member the next turn waits for, and until when.
+/// Returns the app problem that delays the next member, and until when.
 fn app_in_trouble(draft: &Draft<'_>, member: MemberId) -> Option<(String, Timestamp)> {
     let pod = draft.observed.pod_of(member)?;
     let trouble = pod.app.as_ref()?.trouble.clone()?;
@@ -134,7 +131,7 @@ fn app_in_trouble(draft: &Draft<'_>, member: MemberId) -> Option<(String, Timest
 enum Turn {
     Nobody,
     Of(MemberId),
-    /// The next member, and those that must be well first. `by` is empty if a leader is missing.
+    /// The next member, and those that must become healthy first. `by` is empty if the cause is not a member.
     Blocked {
         next: MemberId,
         by: Vec<MemberId>,
@@ -170,7 +167,7 @@ fn blockers(draft: &Draft<'_>, voters: &BTreeSet<MemberId>, pod: &Pod) -> Option
     let observed = draft.observed;
     let others = voters.iter().copied().filter(|voter| *voter != pod.member);
     let Some(leader) = draft.leader else {
-        // All members run, and a majority follows no leader: the pods that are not Ready may be broken.
+        // If all members run but a quorum of them has no leader, the unready pods may be the cause.
         let is_up = |voter: MemberId| observed.pod_of(voter).is_some_and(Pod::is_up);
         let by: Vec<MemberId> = others.filter(|other| !is_up(*other)).collect();
         let leaderless = voters.iter().filter(|voter| is_leaderless(draft, **voter));
@@ -178,7 +175,7 @@ fn blockers(draft: &Draft<'_>, voters: &BTreeSet<MemberId>, pod: &Pod) -> Option
         let is_free = by.is_empty() && is_stuck && !pod.ready && is_leaderless(draft, pod.member);
         return (!is_free).then_some(by);
     };
-    // No restarted member would come back while a Secret that the spec names is useless.
+    // A restarted member would not come back while a user-provided Secret is missing or invalid.
     let secret = observed.credentials.useless_secret();
     if leader.raft.membership.is_joint() || secret.is_some() {
         return Some(Vec::new());
@@ -192,7 +189,7 @@ fn blockers(draft: &Draft<'_>, voters: &BTreeSet<MemberId>, pod: &Pod) -> Option
     (!by.is_empty()).then_some(by)
 }
 
-/// Whether the member runs and reports that it follows no leader. A silent member does not count.
+/// Whether the member is running and itself reports that it has no leader.
 fn is_leaderless(draft: &Draft<'_>, member: MemberId) -> bool {
     let observed = draft.observed;
     let runs = observed.pod_of(member).is_some_and(Pod::runs);
@@ -202,7 +199,7 @@ fn is_leaderless(draft: &Draft<'_>, member: MemberId) -> bool {
     })
 }
 
-/// Takes the next step with the member whose turn is recorded.
+/// Advances the update of the current member.
 pub fn change(draft: &mut Draft<'_>) {
     let Some(member) = current(draft) else {
         return;

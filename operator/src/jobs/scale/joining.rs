@@ -1,8 +1,6 @@
-//! Brings new members in, up to the joint change that makes them voters. A scale-out and a replacement share
-//! these steps.
+//! Adds new members as learners and promotes them. Shared by scale-out and replacement.
 //!
-//! All steps before that change can be undone: learners are removed from the configuration, and the volumes of members
-//! that never became voters are retired.
+//! Every step before the promotion can be rolled back: learners are removed, and their PVCs are retired.
 
 use crds::MemberId;
 use crds::job::JoinStep;
@@ -31,7 +29,7 @@ impl<'a> Joining<'a> {
         *self.step != JoinStep::Reserve && self.change.is_made()
     }
 
-    /// Takes the next step, or undoes one if the change is unwanted. Returns the step to record.
+    /// Takes the next step, or rolls one back if the change is cancelled. Returns the step to record.
     pub fn advance(&self, draft: &mut Draft<'_>, is_unwanted: bool) -> JoinStep {
         let (leader, new) = (&self.change.leader, self.change.new.to_vec());
         if *self.step == JoinStep::Reserve {
@@ -47,13 +45,13 @@ impl<'a> Joining<'a> {
         }
         let mut outside = new.clone();
         outside.retain(|member| !leader.raft.membership.contains(*member));
-        // A recorded AddLearners may have taken effect without a report. So it is issued again, even if it is
-        // unwanted now. Its guard refuses it if the configuration has changed.
+        // A recorded AddLearners may have taken effect without being reported, so it is repeated even when cancelled.
+        // Its precondition fails if the membership has changed.
         let is_ordered = matches!(self.step, JoinStep::AddLearners(_));
         if is_unwanted && (outside.is_empty() || !is_ordered) {
             drop_learners(draft, leader);
-            // This step is recorded together with the configuration that contains the learners. From then on,
-            // reports with an older configuration do not count.
+            // This step is recorded together with the membership that contains the learners, so older reports are
+            // ignored from then on.
             return JoinStep::CatchUp(new);
         }
         if !outside.is_empty() {
@@ -78,16 +76,16 @@ impl<'a> Joining<'a> {
         }
     }
 
-    /// Whether none of the new members is in the configuration, so that nothing has to be undone there. During the
-    /// step AddLearners, they may be learners of a configuration that nobody has reported yet.
+    /// Whether there is nothing to roll back in the membership. During AddLearners, the new members may be learners in
+    /// a membership that has not been reported yet.
     pub fn never_joined(&self) -> bool {
         let learners = &self.change.leader.raft.membership.learners;
         !self.change.new.iter().any(|new| learners.contains(new))
             && !matches!(self.step, JoinStep::AddLearners(_))
     }
 
-    /// Whether one of the new members can never become a voter. It may have left the configuration, to which no id
-    /// ever returns. It may have been lost for as long as a voter that is replaced. Or it is stuck.
+    /// Whether a new member can never become a voter: it was removed (IDs never rejoin), is due for replacement itself,
+    /// or is stuck.
     pub fn has_failed(&self, draft: &mut Draft<'_>) -> bool {
         let Change { leader, new, .. } = self.change;
         let is_outside = |member: &MemberId| !leader.raft.membership.contains(*member);
@@ -107,11 +105,11 @@ impl<'a> Joining<'a> {
     }
 }
 
-/// Whether the budget counts every new member. Labels the pods that it does not count yet.
+/// Whether the PDB selects every new member. Labels the pods that it does not.
 fn are_counted(draft: &mut Draft<'_>, new: &[MemberId]) -> bool {
     let mut all = true;
     for member in new {
-        // A member that was caught up a moment ago may have lost its pod, which must return before the member votes.
+        // A member that just caught up may have lost its pod since. It must be back before the promotion.
         let pod = draft.observed.present_pod(*member);
         all &= pod.is_some_and(|pod| pod.is_voter);
         if let Some(pod) = pod.filter(|pod| !pod.is_voter) {
@@ -121,9 +119,8 @@ fn are_counted(draft: &mut Draft<'_>, new: &[MemberId]) -> bool {
     all
 }
 
-/// Whether a new member can only start on another volume. The operation must be overdue, and nothing is heard
-/// from the member. Its pod is on a node, or its volume is bound to a node that takes no pods. Any other
-/// trouble of a pod would be the same with another volume.
+/// Whether a new member needs a different volume: the operation is overdue, the member has not reported, and its pod is
+/// either scheduled or pinned by its volume to an unavailable node. Other pod problems would recur with a new volume.
 fn is_stuck(draft: &Draft<'_>, member: MemberId) -> bool {
     let pod = draft.observed.pod_of(member);
     let is_bound = pod.is_some_and(|pod| match &pod.trouble {

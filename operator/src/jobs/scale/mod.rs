@@ -1,4 +1,4 @@
-//! Adds and removes members until there are as many as the spec asks for.
+//! Scales the number of voters to `spec.replicas`.
 
 pub mod joining;
 
@@ -21,8 +21,7 @@ pub fn begin(draft: &mut Draft<'_>, leader: &Leader<'_>) {
     }
 }
 
-/// Returns the members that leave in a scale-in: the unhealthy first, then from the most crowded zone, then the
-/// youngest.
+/// Picks the members to remove: unhealthy ones first, then those in the most crowded zone, then the youngest.
 fn victims(draft: &Draft<'_>, leader: &Leader<'_>, count: usize) -> Vec<MemberId> {
     let mut remaining = leader.voters().clone();
     let zone = |member: &MemberId| {
@@ -45,20 +44,19 @@ fn victims(draft: &Draft<'_>, leader: &Leader<'_>, count: usize) -> Vec<MemberId
     chosen
 }
 
-/// Whether a scale-out is done, or is unwanted and has left nothing to undo.
+/// Whether a scale-out has completed or has been fully rolled back.
 pub fn is_out_over(draft: &mut Draft<'_>, leader: Leader<'_>, step: &JoinStep) -> bool {
     let joining = Joining::new(leader, step, &[]);
     joining.is_made() || is_out_unwanted(draft, &joining) && joining.never_joined()
 }
 
-/// Whether the spec asks for fewer members than a scale-out leads to, or a new member has failed.
+/// Whether the spec now asks for fewer members, or a new member has failed.
 fn is_out_unwanted(draft: &mut Draft<'_>, joining: &Joining<'_>) -> bool {
     // The number of new members follows the spec until they are reserved.
     let Change { leader, new, .. } = joining.change;
     draft.replicas() < leader.voters().len() + new.len().max(1) || joining.has_failed(draft)
 }
 
-/// Takes the next step of a scale-out.
 pub fn add(draft: &mut Draft<'_>, leader: Leader<'_>, step: &JoinStep) {
     let joining = Joining::new(leader, step, &[]);
     let is_unwanted = is_out_unwanted(draft, &joining);
@@ -66,8 +64,8 @@ pub fn add(draft: &mut Draft<'_>, leader: Leader<'_>, step: &JoinStep) {
     draft.step(Job::ScaleOut(next));
 }
 
-/// Whether a scale-in is done, or has removed nobody and is unwanted. It is unwanted if the spec asks for another
-/// size, or if a voter that was to remain has been lost since: a new scale-in removes the lost voter first.
+/// Whether a scale-in has completed, or can be cancelled before it has removed anyone. It is cancelled if
+/// `spec.replicas` changed or a remaining voter was lost, which the next scale-in then removes first.
 pub fn is_in_over(draft: &Draft<'_>, leader: Leader<'_>, step: &LeaveStep) -> bool {
     let (old, voters) = (step.members(), leader.voters());
     let change = Change::new(leader, &[], old);
@@ -79,7 +77,7 @@ pub fn is_in_over(draft: &Draft<'_>, leader: Leader<'_>, step: &LeaveStep) -> bo
     is_untouched && (is_outdated || draft.replicas() + old.len() != voters.len())
 }
 
-/// Takes the next step of a scale-in. `retirement` sees to the volumes and pods of the members that have left.
+/// `retirement` handles the PVCs and pods of removed members.
 pub fn remove(draft: &mut Draft<'_>, leader: Leader<'_>, step: &LeaveStep) {
     let change = Change::new(leader, &[], step.members());
     let next = if change.is_made() {

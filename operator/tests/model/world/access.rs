@@ -1,4 +1,4 @@
-//! Models what members do with rules of access. They refuse a rule for the account `wrong`.
+//! Models how members handle access rules. They reject a rule for the account `wrong`.
 
 use crds::{MemberId, TaskStoreCluster};
 use operator::world::Told;

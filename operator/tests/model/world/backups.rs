@@ -1,4 +1,4 @@
-//! Models a backup bucket, and how members carry out the operator's orders about it.
+//! Models a backup bucket, and how members execute backup requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 

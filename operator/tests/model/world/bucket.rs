@@ -1,4 +1,4 @@
-//! Models a bucket that a new cluster is restored from, and a member that fills its disk from it.
+//! Models a bucket that a new cluster is restored from, and the member that restores it.
 
 use std::collections::BTreeSet;
 

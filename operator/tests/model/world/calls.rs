@@ -1,5 +1,5 @@
-//! Models what triggers a pass of the operator: its watches, its timer and its own failures. A forgotten wake-up
-//! shows as work that is never done.
+//! Models what triggers a reconcile: watches, requeues and failures. A missing requeue shows up as work that is never
+//! done.
 
 use jiff::Timestamp;
 use operator::actions::{Action, CertificateAction, MemberAction, VolumeAction};

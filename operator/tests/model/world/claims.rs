@@ -1,4 +1,4 @@
-//! Models volumes that come back under other claims, and how the operator takes these claims.
+//! Models volumes that come back under new PVCs, and how the operator adopts them.
 
 use crds::MemberId;
 use crds::destination::Lineage;

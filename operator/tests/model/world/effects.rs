@@ -1,5 +1,5 @@
-//! Applies the operator's actions to the world, with the guards of the real ones, and checks the operator's
-//! promises.
+//! Applies the operator's actions to the model, with the same preconditions as `apply`, and checks the safety
+//! invariants.
 
 use crds::conditions::is_true;
 use crds::names::{annotation, label};

@@ -1,4 +1,4 @@
-//! Models TaskStoreRestores that take the cluster back in place, as the user and the cluster see them.
+//! Models in-place TaskStoreRestores.
 
 use crds::TaskStoreRestoreStatus;
 use crds::destination::Lineage;

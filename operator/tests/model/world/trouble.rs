@@ -1,4 +1,5 @@
-//! Runs passes in which one effect fails: a write to Kubernetes, a call to a member, or a write of status.
+//! Fault injection: runs reconciles in which one effect fails, such as a Kubernetes write, a member call or a status
+//! update.
 
 use crds::TaskStoreCluster;
 use operator::actions::Action;

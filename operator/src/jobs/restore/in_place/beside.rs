@@ -1,4 +1,4 @@
-//! The steps of a restore in place that run while the store serves: before it goes back, and once it has.
+//! The steps of an in-place restore that run while the store is serving: before the cutover and after it.
 
 use crds::backup::BackupPhase;
 use crds::job::{InPlaceStep, Job, Ordered};
@@ -15,22 +15,22 @@ use crate::jobs::waiting::Waiting;
 use crate::world::backups::Backup;
 use crate::world::{Filled, InPlace, Life, Phase, Report, Start, Trouble, cluster_name, short};
 
-/// Takes the next step while everything else of the store goes on.
 pub fn prepare(draft: &mut Draft<'_>) {
     match ours(draft) {
         Some((InPlaceStep::Fill(job), Some(order))) => fill(draft, order, job),
         Some((InPlaceStep::Fill(job), None)) => take_back(draft, job.new),
         Some((InPlaceStep::Start(job), order)) => end(draft, order, job.new),
-        // `switch` takes these steps.
+        // `cutover` handles these steps.
         Some((InPlaceStep::StopMembers(_) | InPlaceStep::Retire(_), _)) | None => {}
     }
 }
 
-/// Has a new member read the bucket into a volume of its own.
+/// Has a new member restore the bucket into its own volume.
 fn fill(draft: &mut Draft<'_>, order: &InPlace, job @ Ordered { new, .. }: Ordered) {
     let observed = draft.observed;
     if draft.leader.is_none() {
-        // Members of an earlier try are retired only by a leader, and may hold the only place that this one fits on.
+        // Members of an earlier attempt are only retired when there is a leader, and may occupy the only node that this
+        // one fits on.
         let pods = observed.present_pods();
         for pod in pods.filter(|pod| pod.start == Start::Restore && pod.member != new) {
             draft.act(PodAction::Delete(pod.seen(), PodEnd::Cancelled));
@@ -53,7 +53,7 @@ fn fill(draft: &mut Draft<'_>, order: &InPlace, job @ Ordered { new, .. }: Order
             note(draft, order, RestorePhase::Failed, damaged.words());
         }
         (_, Some(Filled::Outlived(highest))) if highest >= new.incarnation() => {
-            // The next member gets a volume of its own, because none is handed on while the store serves.
+            // The next member gets a new PVC, because none is reassigned while the store is serving.
             let new = draft.next_member(highest);
             draft.step(Job::RestoreInPlace(InPlaceStep::Fill(Ordered {
                 new,
@@ -62,7 +62,7 @@ fn fill(draft: &mut Draft<'_>, order: &InPlace, job @ Ordered { new, .. }: Order
         }
         (_, Some(Filled::Refused(words))) => note(draft, order, RestorePhase::Failed, words),
         (Some(report), _) if report.begins_alone(new) => ready(draft, order, job, report),
-        // The restore must end some time, because no member is replaced meanwhile.
+        // The restore needs a timeout, because it blocks member replacement.
         (_, Some(Filled::Failing(words))) if draft.is_overdue() => {
             let words = format!("timed out reading from the bucket: {words}");
             note(draft, order, RestorePhase::Failed, words);
@@ -74,7 +74,7 @@ fn fill(draft: &mut Draft<'_>, order: &InPlace, job @ Ordered { new, .. }: Order
             let words = format!("timed out waiting for the pod of {new} to start: {words}");
             note(draft, order, RestorePhase::Failed, words);
         }
-        // The new member has reported before, and will be heard again in a moment.
+        // The new member has reported before and is only briefly disconnected.
         (None, _) if order.status.restored.is_some() => {
             draft.wait(Waiting::Reports(vec![new]));
             note_waits(draft, order, order.status.phase);
@@ -89,12 +89,12 @@ fn fill(draft: &mut Draft<'_>, order: &InPlace, job @ Ordered { new, .. }: Order
     }
 }
 
-/// Backs up the store as it is, once it is known what it goes back to, and then stops it.
+/// Once the restored data is ready, takes the safety backup and then starts the cutover.
 fn ready(draft: &mut Draft<'_>, order: &InPlace, job: Ordered, report: &Report) {
     if draft.leader.is_some() {
         draft.put_off_deadline();
     }
-    // The reason against a restore may have appeared while the bucket was read.
+    // The cluster may have started serving while the bucket was being read.
     if let Some(words) = no_way_back(draft, order) {
         return note(draft, order, RestorePhase::Failed, words);
     }
@@ -130,8 +130,8 @@ fn ready(draft: &mut Draft<'_>, order: &InPlace, job: Ordered, report: &Report) 
     tell(draft, order, status);
 }
 
-/// Returns why a store that serves does not go back to a moment that its bucket does not reach: nothing says how far it
-/// would go back instead.
+/// Rejects a target time past the end of the bucket while the store is serving: the restore would silently lose more
+/// than the user asked for.
 fn ends_before(draft: &Draft<'_>, order: &InPlace, restored: &Restored) -> Option<String> {
     let wanted = order.order.as_ref()?;
     let is_own = wanted.source.lineage == order.identity;
@@ -144,13 +144,13 @@ fn ends_before(draft: &Draft<'_>, order: &InPlace, restored: &Restored) -> Optio
     })
 }
 
-/// Whether the TaskStoreRestore says that the store stops now, and for what.
+/// Whether the TaskStoreRestore already reports the Stopping phase for this data.
 fn is_told(order: &InPlace, restored: Option<&Restored>) -> bool {
     let status = &order.status;
     status.phase == RestorePhase::Stopping && status.restored.as_ref() == restored
 }
 
-/// Whether what the store holds now can be had again.
+/// State of the backups that must complete before the cutover.
 enum Safety {
     Under(String),
     Given,
@@ -159,13 +159,13 @@ enum Safety {
 
 fn back_up(draft: &mut Draft<'_>, order: &InPlace) -> Safety {
     let cluster = cluster_name(draft.cluster);
-    // A backup that was asked for before the restore is meant to hold the store as it was.
+    // An on-demand backup created before the restore is meant to capture the old data.
     let is_wanted = |backup: &&Backup| {
         let scheduled_at = names::scheduled_at(cluster, draft.identity.incarnation, &backup.name);
         backup.is_open() && backup.created <= order.created && scheduled_at.is_none()
     };
     let mut objects = draft.observed.backups.objects.values();
-    // A store without a leader for long never gets that backup, so nothing waits for it.
+    // A store that stays leaderless can never take that backup, so stop waiting once overdue.
     let may_be_made = draft.leader.is_some() || !draft.is_overdue();
     if let Some(backup) = objects.find(is_wanted).filter(|_| may_be_made) {
         let name = &backup.name;
@@ -196,10 +196,10 @@ fn back_up(draft: &mut Draft<'_>, order: &InPlace) -> Safety {
     }
 }
 
-/// Deletes what was made for a restore that is no longer wanted or cannot be. The store stays as it was.
+/// Rolls back a cancelled or failed restore. The store is unchanged.
 fn take_back(draft: &mut Draft<'_>, new: MemberId) {
     let (pod, volume) = (draft.observed.pod_of(new), draft.observed.volume_of(new));
-    // A volume that does not go is held by a pod, which the caches do not show yet.
+    // A PVC that stays terminating is held by a pod that is not in the cache yet.
     let is_held = pod.is_none() && volume.is_some_and(|volume| volume.life == Life::Deleting);
     let has_ended = !draft.end_pod(new, PodEnd::Cancelled);
     if let Some(volume) = spare(draft, new) {
@@ -209,7 +209,7 @@ fn take_back(draft: &mut Draft<'_>, new: MemberId) {
     }
 }
 
-/// Ends the restore when the store serves again, from its only voter so far.
+/// Completes the restore once its first voter is serving.
 fn end(draft: &mut Draft<'_>, order: Option<&InPlace>, new: MemberId) {
     let pod = draft.observed.pod_of(new);
     let serves = draft.leader.is_some() && pod.is_some_and(|pod| pod.ready);

@@ -1,4 +1,4 @@
-//! Takes an existing store back to what a bucket holds, as a TaskStoreRestore has ordered it.
+//! In-place and point-in-time restore of an existing cluster.
 //!
 //! ```text
 //! Fill ▶ StopMembers ▶ Retire ▶ Start        then a normal scale-out
@@ -7,9 +7,8 @@
 //! └ while the store serves, a new member restores into its own volume; then the safety backup is taken
 //! ```
 //!
-//! So an order that cannot be carried out fails while the store is still untouched. The backup is made last, so that
-//! few writes are accepted after it. The phase is Stopping once the backup is complete, and from then on the restore is
-//! carried out, even if its object is deleted.
+//! A restore that cannot succeed therefore fails before the store is touched. The safety backup comes last, so that few
+//! writes follow it. Once the phase is Stopping, the restore runs to completion even if its object is deleted.
 
 pub mod beside;
 mod orders;
@@ -23,13 +22,13 @@ use crate::jobs::draft::Draft;
 use crate::jobs::restore::in_place::orders::{no_way_back, note, ours, write};
 use crate::world::{InPlace, cluster_name};
 
-/// Begins with the oldest order, when nothing else runs.
+/// Starts the oldest pending restore if no other operation is running.
 pub fn begin(draft: &mut Draft<'_>) {
     let under_way = ours(draft).and_then(|(.., order)| order);
     let Some(next) = under_way.or(draft.observed.in_place.first()) else {
         return;
     };
-    // A restore whose source is not resolved yet says itself what it waits for.
+    // A restore with an unresolved source reports its own wait.
     for other in &draft.observed.in_place {
         if other.uid != next.uid && other.order.is_some() {
             let words = format!("waiting for TaskStoreRestore {}", next.name);
@@ -40,7 +39,7 @@ pub fn begin(draft: &mut Draft<'_>) {
         return;
     }
     if next.status.phase == RestorePhase::Starting && is_behind(draft, next) {
-        // The cluster has gone back for this order, and has lost its status since.
+        // This restore was performed, but the cluster has lost its status since.
         if draft.leader.is_some() {
             note(draft, next, RestorePhase::Completed, String::new());
         }
@@ -65,14 +64,14 @@ pub fn begin(draft: &mut Draft<'_>) {
     })));
 }
 
-/// Whether the order names an earlier incarnation of the cluster.
+/// Whether the restore targets an earlier incarnation of the cluster.
 fn is_behind(draft: &Draft<'_>, order: &InPlace) -> bool {
     order.identity.cluster_id == draft.identity.cluster_id
         && order.identity.incarnation < draft.identity.incarnation
 }
 
-/// Whether the cluster has gone back for an earlier object with this name and spec. A GitOps tool may delete an object
-/// and apply it again, which must not cost the store what it has accepted since.
+/// Whether an earlier object with this name and spec was already applied. A GitOps tool may delete and reapply it,
+/// which must not roll the store back a second time.
 fn was_done(draft: &Draft<'_>, order: &InPlace) -> bool {
     let restored = draft.plan.progress.restored.as_ref();
     is_behind(draft, order)
@@ -81,7 +80,7 @@ fn was_done(draft: &Draft<'_>, order: &InPlace) -> bool {
         })
 }
 
-/// Shows what an earlier object of the same name has done. Nothing records when it was complete.
+/// Reports the result of the earlier object. Its completion time was not recorded.
 fn show(draft: &mut Draft<'_>, order: &InPlace) {
     let (phase, words) = match draft.leader {
         Some(_) => (
@@ -103,7 +102,7 @@ fn show(draft: &mut Draft<'_>, order: &InPlace) {
     write(draft, order, status);
 }
 
-/// Returns why the order can never be carried out.
+/// Returns why the restore can never succeed.
 fn refusal(draft: &Draft<'_>, order: &InPlace) -> Option<String> {
     let name = cluster_name(draft.cluster);
     if order.identity != draft.identity.lineage() {
@@ -135,7 +134,7 @@ fn obstacle(draft: &Draft<'_>) -> Option<String> {
     let problem = shipping.map(|news| news.problem.as_str());
     let problem = problem.filter(|words| !words.is_empty());
     let backup = draft.plan.backup();
-    // An operator that has just begun has heard of nobody.
+    // An operator that has just started has no shipping status yet.
     let is_shipped = backup.shipper.is_none() || shipping.is_some_and(|news| !news.is_starting);
     let is_behind = shipping.is_some_and(|news| !news.behind.is_zero());
     let is_unshipped = backup.unshipped_since.is_some() || !is_shipped || is_behind;
@@ -151,7 +150,7 @@ fn obstacle(draft: &Draft<'_>) -> Option<String> {
     is_changing.then(|| "waiting for a membership change to finish".into())
 }
 
-/// Tells the ordered restores that a sleeping cluster begins nothing.
+/// Marks pending restores as waiting for the end of hibernation.
 pub fn put_off(draft: &mut Draft<'_>) {
     let resolved = draft.observed.in_place.iter();
     for order in resolved.filter(|order| order.order.is_some()) {

@@ -1,4 +1,4 @@
-//! Finds the TaskStoreRestore that a restore in place carries out, and writes its status.
+//! Finds the TaskStoreRestore of the running in-place restore, and updates its status.
 
 use crds::conditions::shortened;
 use crds::job::{InPlaceStep, Job};
@@ -11,7 +11,7 @@ use crate::jobs::draft::Draft;
 use crate::jobs::waiting::Waiting;
 use crate::world::{InPlace, Life, Volume, VolumeState};
 
-/// Returns the step of the restore in flight, and its TaskStoreRestore unless that is deleted or has ended.
+/// Returns the current step, and the TaskStoreRestore unless it was deleted or has finished.
 pub fn ours<'a>(draft: &Draft<'a>) -> Option<(InPlaceStep, Option<&'a InPlace>)> {
     match draft.job()? {
         Job::RestoreInPlace(step) => Some((step.clone(), draft.observed.order_of(step.ordered()))),
@@ -19,13 +19,13 @@ pub fn ours<'a>(draft: &Draft<'a>) -> Option<(InPlaceStep, Option<&'a InPlace>)>
     }
 }
 
-/// Returns the volume that was made for the new member, while it is not a part of the store yet.
+/// Returns the new member's volume while it is not yet part of the store.
 pub fn spare<'a>(draft: &Draft<'a>, new: MemberId) -> Option<&'a Volume> {
     let volume = draft.own_volume(new);
     volume.filter(|it| it.life == Life::Present && it.state == VolumeState::Unformatted)
 }
 
-/// Returns why the order makes no sense: it takes a store that serves to the end of its own log.
+/// Rejects restoring a serving store to the end of its own log, which could only lose data.
 pub fn no_way_back(draft: &Draft<'_>, order: &InPlace) -> Option<String> {
     let wanted = order.order.as_ref()?;
     let is_to_the_end =
@@ -37,7 +37,7 @@ pub fn no_way_back(draft: &Draft<'_>, order: &InPlace) -> Option<String> {
     })
 }
 
-/// Writes into the order's status what the cluster waits for.
+/// Copies the cluster's waits into the restore's status.
 pub fn note_waits(draft: &mut Draft<'_>, order: &InPlace, phase: RestorePhase) {
     let words: Vec<String> = draft.plan.waiting.iter().map(Waiting::words).collect();
     note(draft, order, phase, words.join("; "));
@@ -63,8 +63,7 @@ pub fn tell(draft: &mut Draft<'_>, order: &InPlace, mut status: TaskStoreRestore
     write(draft, order, status);
 }
 
-/// Writes the status of an order. A pass does so once for each order, because the write tests the version that was
-/// seen.
+/// Call at most once per restore and reconcile, because the update is conditional on the observed resourceVersion.
 pub fn write(draft: &mut Draft<'_>, order: &InPlace, mut status: TaskStoreRestoreStatus) {
     let words = status.message.filter(|words| !words.is_empty());
     status.message = words.map(shortened);

@@ -1,4 +1,4 @@
-//! Switches from the old store to the restored one. Neither serves meanwhile.
+//! The cutover from the old store to the restored one. The cluster is unavailable meanwhile.
 
 use crds::job::{InPlaceStep, Job, Ordered};
 use crds::restore::RestorePhase;
@@ -10,7 +10,7 @@ use crate::jobs::restore::in_place::orders::{note_waits, ours, spare};
 use crate::jobs::waiting::Waiting;
 use crate::world::VolumeState;
 
-/// Takes the next step of the switch. Returns true while nothing else may be planned.
+/// Advances the cutover. Returns true while nothing else may be planned.
 pub fn plan(draft: &mut Draft<'_>) -> bool {
     let (phase, order) = match ours(draft) {
         Some((InPlaceStep::StopMembers(job), order)) => {
@@ -32,11 +32,11 @@ pub fn plan(draft: &mut Draft<'_>) -> bool {
 /// Deletes every pod, and waits until those of the old members are gone.
 fn stop(draft: &mut Draft<'_>, job @ Ordered { new, .. }: Ordered) {
     if spare(draft, new).is_none() {
-        // The restored volume is gone, so the old members return and the restore begins anew.
+        // The restored volume is gone, so the old members come back and the restore starts over.
         draft.plan.progress.restored = None;
         return draft.finish();
     }
-    // This pod has filled the volume. The pod that serves needs its name.
+    // The restore pod must make way for the serving pod, which has the same name.
     draft.end_pod(new, PodEnd::Rewritten);
     if incarnation::are_gone(draft, new, new, PodEnd::InPlaceRestore) {
         incarnation::raise(draft, &draft.identity.cluster_id, new);
@@ -46,7 +46,7 @@ fn stop(draft: &mut Draft<'_>, job @ Ordered { new, .. }: Ordered) {
 
 /// Marks the restored volume as the store's, and retires all others.
 fn retire(draft: &mut Draft<'_>, job @ Ordered { new, .. }: Ordered) {
-    // Another operator may have created an old pod again, because it acted late.
+    // A stale operator may have recreated an old pod.
     if !incarnation::are_gone(draft, new, new, PodEnd::InPlaceRestore) {
         return;
     }
