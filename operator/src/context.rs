@@ -9,9 +9,9 @@ use tokio::sync::{mpsc, watch};
 
 use crate::authorities::Authorities;
 use crate::by_cluster::ByCluster;
+use crate::clients::backups::Orders;
+use crate::clients::issuer::SignerClient;
 use crate::clients::members::Members;
-use crate::clients::orders::Orders;
-use crate::clients::signer::SignerClient;
 use crate::events::Events;
 use crate::leadership::Role;
 use crate::metrics::Metrics;

@@ -30,6 +30,7 @@
 //! - O9: a reconcile never sleeps; it requeues with `wake_at`.
 
 pub mod actions;
+pub mod admission;
 pub mod apply;
 pub mod authorities;
 mod backoff;
@@ -38,21 +39,21 @@ pub mod certificates;
 pub mod clients;
 pub mod context;
 pub mod controller;
+mod described_enum;
 pub mod error;
 pub mod events;
+pub mod first_reports;
 #[cfg(test)]
 mod fixtures;
-pub mod jobs;
 pub mod leadership;
-pub mod listening;
 pub mod metrics;
 pub mod observe;
 pub mod orphans;
+pub mod plan;
 pub mod plugin;
 pub mod reconcile;
 pub mod resources;
 pub mod restores;
-mod rows;
 pub mod server;
 pub mod status;
 pub mod world;

@@ -15,7 +15,7 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Metric, Registry, Unit};
 
 use self::clusters::Clusters;
-use crate::clients::orders::Orders;
+use crate::clients::backups::Orders;
 
 /// Names and values of labels.
 type Labels<const N: usize> = [(&'static str, &'static str); N];

@@ -9,9 +9,9 @@ use kube::{Client, ResourceExt};
 
 use crate::clients::objects::Namespace;
 use crate::error::{Error, Result};
-use crate::jobs::backups::scope::{GRACE, failed};
 use crate::observe::Caches;
 use crate::observe::backups::backup;
+use crate::plan::backups::scope::{GRACE, failed};
 use crate::resources::secret::is_published_for;
 use crate::world::Key;
 

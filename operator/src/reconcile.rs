@@ -11,13 +11,14 @@ use crds::{TaskStoreCluster, TaskStoreClusterSpec, Violation};
 use jiff::Timestamp;
 use kube::runtime::controller::Action as Requeue;
 
+use crate::admission::{accepted, dry_run};
 use crate::apply::status::{is_overtaken, write_status};
-use crate::apply::{Scope, accepted, apply, proof};
+use crate::apply::{Scope, apply};
 use crate::context::Context;
 use crate::error::{Error, Result, kubernetes};
-use crate::jobs::plan;
-use crate::listening::{listen, listens_first};
+use crate::first_reports::{listen, listens_first};
 use crate::observe::{Caches, observe};
+use crate::plan::plan;
 use crate::status;
 use crate::world::{Observed, Reading, is_looked_after, key};
 
@@ -148,13 +149,13 @@ async fn followed(
 ) -> Result<(Option<TaskStoreClusterSpec>, Vec<Violation>)> {
     let (key, mut refused) = (&key(cluster), obstacles(cluster));
     let proven = ctx.held(key, |held| held.proven_generation);
-    if refused.is_empty() && !proof::is_due(cluster, proven) {
+    if refused.is_empty() && !dry_run::is_due(cluster, proven) {
         return Ok((Some(cluster.spec.clone()), refused));
     }
     let kept = accepted::find(&ctx.client, cluster).await?;
     if refused.is_empty() {
         let image = &ctx.default_image;
-        refused.extend(proof::refused(&ctx.client, cluster, kept.as_ref(), image).await?);
+        refused.extend(dry_run::refused(&ctx.client, cluster, kept.as_ref(), image).await?);
     }
     if !refused.is_empty() {
         // A pause counts whatever else the spec says.

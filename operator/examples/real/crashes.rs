@@ -21,9 +21,9 @@ use serde_json::json;
 
 use crate::control_plane::{tail, write_kubeconfig};
 use crate::effects::Effects;
-use crate::gate;
 use crate::objects::held;
 use crate::process::{Program, Settings};
+use crate::proxy;
 use crate::site::Site;
 use crate::stage::Stage;
 use crate::world::World;
@@ -186,7 +186,7 @@ impl Run<'_> {
         self.crashes
             .stage
             .count(&self.namespace, self.effects.clone());
-        let gate = gate::open(client.clone(), self.effects.clone()).await?;
+        let gate = proxy::open(client.clone(), self.effects.clone()).await?;
         write_kubeconfig(&self.kubeconfig(), &format!("server: \"{gate}\""))?;
         self.start("first")
     }

@@ -11,14 +11,14 @@
 //! The model in `tests/model/world` takes the place of kubelets and members, and its referee checks what the
 //! real process does. Every story must end on the real API server as it ends in the model.
 
+mod benchmark;
 mod control_plane;
 mod crashes;
 mod effects;
-mod figures;
-mod gate;
 mod members;
 mod objects;
 mod process;
+mod proxy;
 mod site;
 mod stage;
 #[path = "../../tests/model/world/mod.rs"]
@@ -85,7 +85,7 @@ async fn run(plane: &ControlPlane, arguments: &Arguments) -> Result<()> {
         folder: plane.folder().to_owned(),
     };
     if wants(Part::Figures) {
-        figures::measure(plane, &program, arguments.clusters).await?;
+        benchmark::measure(plane, &program, arguments.clusters).await?;
     }
     if wants(Part::Crashes) {
         let crashes = Crashes {

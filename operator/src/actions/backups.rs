@@ -8,12 +8,12 @@ use crds::restore::RestorePhase;
 use crds::{MemberId, TaskStoreRestoreStatus};
 use jiff::Timestamp;
 
-use super::row::Row;
-use crate::rows::rows;
+use super::info::Row;
+use crate::described_enum::described_enum;
 use crate::world::backups::Ask;
 use crate::world::short;
 
-rows! {
+described_enum! {
     #[derive(Clone, Debug, PartialEq)]
     BackupAction, row -> Row {
         /// Checks that a member can write to the destination.

@@ -3,14 +3,14 @@
 use crds::MemberId;
 use crds::status::RotationStep;
 
-use super::row::Row;
-use crate::rows::rows;
+use super::info::Row;
+use crate::described_enum::described_enum;
 use crate::world::short;
 
 const ENSURED: &str =
     "an existing Secret is reused, and updates are conditional on the resourceVersion";
 
-rows! {
+described_enum! {
     #[derive(Clone, Debug, PartialEq)]
     CertificateAction, row -> Row {
         EnsureAuthority => Row::new("EnsureAuthority", "ensure certificate authority", ENSURED).no_news();

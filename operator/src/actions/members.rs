@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use crds::MemberId;
 use crds::status::Survivor;
 
-use super::row::{Recheck, Row};
-use crate::rows::rows;
+use super::info::{Recheck, Row};
+use crate::described_enum::described_enum;
 use crate::world::{Guard, list, short};
 
 const OF_LEARNERS: &str =
     "learners do not vote, and the change is rejected if the membership has changed";
 
-rows! {
+described_enum! {
     #[derive(Clone, Debug, PartialEq)]
     MemberAction, row -> Row {
         /// Rechecks the survivors of a quorum loss.

@@ -3,20 +3,20 @@
 
 mod backups;
 mod certificates;
+mod info;
 mod members;
 mod objects;
 mod pods;
-mod row;
 mod volumes;
 
 use std::fmt;
 
 pub use backups::BackupAction;
 pub use certificates::CertificateAction;
+pub use info::{Recheck, Row};
 pub use members::MemberAction;
 pub use objects::{Fixture, ObjectAction, Owned};
 pub use pods::{Cost, PodAction, PodEnd};
-pub use row::{Recheck, Row};
 pub use volumes::VolumeAction;
 
 macro_rules! actions {

@@ -2,8 +2,8 @@
 
 use crds::names;
 
-use super::row::Row;
-use crate::rows::rows;
+use super::info::Row;
+use crate::described_enum::described_enum;
 use crate::world::Owner;
 
 /// A stateless object that every cluster has exactly one of.
@@ -35,7 +35,7 @@ pub enum Owned {
 const CREATED: &str = "creating an existing object has no effect";
 const PATCHED: &str = "the patch is conditional on the resourceVersion";
 
-rows! {
+described_enum! {
     #[derive(Clone, Debug, PartialEq)]
     ObjectAction, row -> Row {
         Create(fixture: Fixture) =>

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crds::MemberId;
 
-use super::row::{Recheck, Row};
-use crate::rows::rows;
+use super::info::{Recheck, Row};
+use crate::described_enum::described_enum;
 use crate::world::{Seen, Start, short};
 
 const UNHARMED: &str = "the member is not voting or serving; deleted by UID";
 
-rows! {
+described_enum! {
     /// Why a pod is deleted.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     PodEnd, is_safe_because -> &'static str {
@@ -30,7 +30,7 @@ rows! {
     }
 }
 
-rows! {
+described_enum! {
     /// The effect of a pod change on the quorum.
     #[derive(Clone, Debug, PartialEq, Eq)]
     Cost, is_safe_because -> &'static str {
@@ -53,7 +53,7 @@ impl Cost {
     }
 }
 
-rows! {
+described_enum! {
     #[derive(Clone, Debug, PartialEq)]
     PodAction, row -> Row {
         Create { member: MemberId, volume_uid: String, start: Start, is_voter: bool } => {

@@ -2,11 +2,11 @@
 
 use crds::MemberId;
 
-use super::row::{Recheck, Row};
-use crate::rows::rows;
+use super::info::{Recheck, Row};
+use crate::described_enum::described_enum;
 use crate::world::{Seen, short};
 
-rows! {
+described_enum! {
     #[derive(Clone, Debug, PartialEq)]
     VolumeAction, row -> Row {
         Create(member: MemberId) => Row::new("CreateVolume", format!("create PVC of {}", short(*member)),

@@ -14,7 +14,7 @@ use tracing::warn;
 use super::scope::Scope;
 use super::writes::create;
 use crate::actions::BackupAction;
-use crate::clients::orders::Asked;
+use crate::clients::backups::Asked;
 use crate::clients::streams::{Target, target};
 use crate::error::{Error, Result};
 use crate::resources::backup::{CREDENTIALS, ENCRYPTION_KEYS};
@@ -154,7 +154,7 @@ async fn drill(
 ) -> Result {
     let from = &policy(scope)?.destination;
     let image = resources::pod::image(scope.cluster, &scope.observed.default_image);
-    let mut pod = resources::drill::build(scope.cluster, from, lineage, about, image);
+    let mut pod = resources::restore_test::build(scope.cluster, from, lineage, about, image);
     if let Some(to) = shipped_to {
         let annotations = pod.metadata.annotations.get_or_insert_default();
         annotations.insert(annotation::SHIPPED_TO.to_owned(), to.to_string());

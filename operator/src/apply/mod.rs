@@ -8,18 +8,16 @@
 //! Patches are merge patches with a `resourceVersion`. That works like a JSON patch with a test, without another
 //! dependency.
 
-pub mod accepted;
 mod access;
 mod backups;
 mod certificates;
 mod members;
 mod objects;
 mod pods;
-pub mod proof;
 mod scope;
 pub mod status;
 mod volumes;
-mod writes;
+pub(crate) mod writes;
 
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;

@@ -20,7 +20,7 @@ pub async fn act(scope: &Scope<'_>, action: &VolumeAction) -> Result {
     let labels = |labels: Value| json!({ "metadata": { "labels": labels } });
     match action {
         VolumeAction::Create(member) => {
-            let claim = resources::volume_claim::build(scope.cluster, &scope.cluster_id, *member);
+            let claim = resources::pvc::build(scope.cluster, &scope.cluster_id, *member);
             create(scope, "create PVC", &claim).await
         }
         VolumeAction::MarkFormatted(volume) => {

@@ -1,10 +1,10 @@
 //! Clients for the members' admin ports and for the API server.
 
 pub mod api_server;
+pub mod backups;
 pub mod calls;
+pub mod issuer;
 pub mod members;
 pub mod objects;
-pub mod orders;
 pub mod report;
-pub mod signer;
 pub mod streams;

@@ -20,7 +20,7 @@ use prometheus_client::registry::Unit;
 use tokio::time::Instant;
 
 use super::Labels;
-use crate::clients::orders::Orders;
+use crate::clients::backups::Orders;
 use crate::world::{Key, key, recorded};
 
 const NAMED_MAX: usize = 100;

@@ -8,11 +8,11 @@
 mod app;
 pub mod backups;
 mod cache;
-mod drill;
 mod in_place;
 mod kinds;
 mod nodes;
 pub mod objects;
+mod restore_test;
 mod secrets;
 mod snapshot;
 

@@ -13,10 +13,10 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::{Client, ResourceExt};
 
 use super::cache::Cache;
-use super::drill::drill;
 use super::in_place::in_place;
 use super::kinds::Packed;
 use super::nodes::Nodes;
+use super::restore_test::drill;
 use super::{objects, secrets};
 use crate::clients::objects::Namespace;
 use crate::resources;

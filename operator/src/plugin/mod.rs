@@ -12,10 +12,10 @@
 //! key in the CA Secret. That needs permission to read the Secret, which gives full control over the members, and to
 //! port-forward. Only `switchover` and `restart` change anything.
 
-pub mod look;
+pub mod admin;
 pub mod plan;
-pub mod reach;
 pub mod restart;
+pub mod snapshot;
 pub mod status;
 pub mod switchover;
 

@@ -12,8 +12,8 @@ use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
 use super::Place;
-use super::look::look;
-use crate::jobs::{Plan, plan};
+use super::snapshot::look;
+use crate::plan::{Plan, plan};
 use crate::world::{clock, list, recorded, short};
 
 pub async fn run(place: &Place) -> Result<String> {

@@ -6,7 +6,7 @@ use crds::status::{MemberStatus, TaskStoreClusterStatus};
 use crds::{MemberId, TaskStoreCluster};
 use taskstore_api::v1;
 
-use super::reach::{Reach, leader};
+use super::admin::{Reach, leader};
 use super::{Place, plan, table};
 use crate::world::{clock, recorded, short};
 

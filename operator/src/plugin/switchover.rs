@@ -6,7 +6,7 @@ use crds::status::MemberStatus;
 use taskstore_api::v1;
 
 use super::Place;
-use super::reach::{Reach, leader};
+use super::admin::{Reach, leader};
 use crate::world::short;
 
 pub async fn run(place: &Place, to: Option<&str>) -> Result<String> {

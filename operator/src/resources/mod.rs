@@ -4,21 +4,21 @@
 //! and reuse IDs on empty disks.
 
 pub mod backup;
-pub mod blame;
 pub mod disruption_budget;
-pub mod drill;
-pub mod inputs;
 mod mounts;
 pub mod placement;
 pub mod pod;
+pub mod pvc;
 pub mod quota;
+pub mod rejected_field;
 pub mod restore;
+pub mod restore_test;
 pub mod revisions;
 pub mod secret;
 pub mod service;
 pub mod sidecar;
+pub mod spec_hash;
 mod template;
-pub mod volume_claim;
 
 use std::collections::BTreeMap;
 

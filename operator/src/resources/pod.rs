@@ -15,10 +15,10 @@ use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, Volume};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
 
-use super::inputs::{self, RENDERER_REVISION};
 use super::mounts::{claimed, entries, mount, projected};
 use super::placement::{self, Place};
 use super::secret::{CA_CERTIFICATE, CLIENT_CERTIFICATE, CLIENT_KEY, PEER_CERTIFICATE, PEER_KEY};
+use super::spec_hash::{self, RENDERER_REVISION};
 use super::template::{SHUTDOWN_DELAY_MS, template};
 use super::{add_metadata, member_labels, metadata, restore, sidecar, texts};
 use crate::world::{Access, RestoreOrder, Start, cluster_name, namespace};
@@ -72,7 +72,10 @@ pub fn build(
     if let Some(access) = access(cluster, identity, start) {
         labels.extend(access.labels());
     }
-    let (hash, revision) = (inputs::hash(&cluster.spec), RENDERER_REVISION.to_string());
+    let (hash, revision) = (
+        spec_hash::hash(&cluster.spec),
+        RENDERER_REVISION.to_string(),
+    );
     let mut annotations = texts([
         (annotation::TEMPLATE_HASH, &hash),
         (annotation::RENDERER_REVISION, &revision),

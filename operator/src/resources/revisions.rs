@@ -9,10 +9,10 @@ use crds::names;
 use k8s_openapi::api::core::v1::PodSpec;
 use serde_json::{Value, json};
 
-use super::inputs::{self, RENDERER_REVISION};
 use super::placement::{HOSTNAME, ZONE, all_members, apart, require, spread};
 use super::pod::{self, Identity};
 use super::sidecar;
+use super::spec_hash::{self, RENDERER_REVISION};
 use crate::world::{Start, cluster_name};
 
 /// The spec fields that revision 1 knew. Setting any other outdates its pods.
@@ -34,12 +34,12 @@ const KNOWN_TO_THE_FIRST: &[&str] = &[
 
 /// The hash is the same for all members. Returns `None` for the revision of a newer operator.
 pub fn template_hash(cluster: &TaskStoreCluster, revision: u32) -> Option<String> {
-    let fields = inputs::inputs(&cluster.spec);
+    let fields = spec_hash::inputs(&cluster.spec);
     let is_known = |field: &String| KNOWN_TO_THE_FIRST.contains(&field.as_str());
     match revision {
         1 if fields.keys().all(is_known) => Some(of_the_first(cluster)),
         // No pod of the first renderer has this hash, so all of them are outdated.
-        1 | RENDERER_REVISION => Some(inputs::hash(&cluster.spec)),
+        1 | RENDERER_REVISION => Some(spec_hash::hash(&cluster.spec)),
         _ => None,
     }
 }
@@ -66,7 +66,7 @@ fn of_the_first(cluster: &TaskStoreCluster) -> String {
         }
     };
     let mut rendered = rendered.expect("a value is always valid JSON");
-    if inputs::inputs(&cluster.spec).contains_key("azureIdentity") {
+    if spec_hash::inputs(&cluster.spec).contains_key("azureIdentity") {
         rendered.extend(b"azure.workload.identity/use");
     }
     blake3::hash(&rendered).to_hex()[..16].to_owned()

@@ -7,9 +7,9 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::gaps;
-use crate::jobs::Plan;
-use crate::jobs::backups::scope::Scope;
-use crate::jobs::reports::{Readiness, Said, Standing, no, unknown, yes};
+use crate::plan::Plan;
+use crate::plan::backups::scope::Scope;
+use crate::plan::reports::{Readiness, Said, Standing, no, unknown, yes};
 use crate::world::backups::Order;
 use crate::world::{Observed, recorded};
 

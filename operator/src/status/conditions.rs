@@ -10,9 +10,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::view::{View, asleep, not_initialized};
 use super::{backups, degraded, gaps};
 use crate::error::Error;
-use crate::jobs::reports::{Ruled, Said, no, unknown, yes};
-use crate::jobs::{Waiting, outdated};
-use crate::resources::{blame, pod};
+use crate::plan::reports::{Ruled, Said, no, unknown, yes};
+use crate::plan::{Waiting, outdated};
+use crate::resources::{pod, rejected_field};
 use crate::world::{ClientSecret, list, quorum, short};
 
 type Told = (ConditionType, Said);
@@ -183,7 +183,7 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
     if let Some((error, reason)) = view.failure.zip(view.failure.and_then(Error::reason)) {
         let words = error.to_string();
         let advice = pod::advice(cluster, &words);
-        let field = blame::field(cluster, &words).filter(|_| error.is_refusal());
+        let field = rejected_field::field(cluster, &words).filter(|_| error.is_refusal());
         let field = field.map_or(String::new(), |field| format!("{field}: "));
         return yes(reason, format!("{field}{words}{advice}"));
     }

@@ -4,8 +4,8 @@ use crds::status::{Health, MemberStatus, Role, TaskStoreClusterStatus};
 use crds::{MemberId, Reason};
 
 use super::view::{View, asleep, not_initialized};
-use crate::jobs::reports::{Said, no, yes};
-use crate::jobs::{Waiting, spread_paused_until};
+use crate::plan::reports::{Said, no, yes};
+use crate::plan::{Waiting, spread_paused_until};
 use crate::world::{Trouble, clock, list, short};
 
 pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {

@@ -7,7 +7,7 @@ use crds::{MemberId, names};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::view::View;
-use crate::jobs::{Seat, is_beside, loss, roster};
+use crate::plan::{Seat, is_beside, loss, roster};
 use crate::world::{Phase, VolumeState, cluster_name, recorded};
 
 pub fn members(view: &View<'_>) -> Vec<MemberStatus> {

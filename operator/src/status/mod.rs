@@ -16,8 +16,8 @@ use crds::{ConditionType, Reason, TaskStoreCluster, TaskStoreClusterStatus, Viol
 use jiff::Timestamp;
 
 use crate::error::Error;
-use crate::jobs::Plan;
-use crate::jobs::reports::{no, unknown};
+use crate::plan::Plan;
+use crate::plan::reports::{no, unknown};
 use crate::world::{Observed, Start, cluster_name, recorded};
 use view::View;
 

@@ -4,8 +4,8 @@ use crds::{Reason, TaskStoreCluster};
 use jiff::Timestamp;
 
 use crate::error::Error;
-use crate::jobs::reports::{Said, no};
-use crate::jobs::{self, Plan, Waiting};
+use crate::plan::reports::{Said, no};
+use crate::plan::{self, Plan, Waiting};
 use crate::world::{Leader, Observed};
 
 pub struct View<'a> {
@@ -27,7 +27,7 @@ impl View<'_> {
     /// Hibernation is blocked while deleting the pods would also delete their volumes.
     pub fn is_asleep(&self) -> bool {
         let is_kept = |waiting: &Waiting| matches!(waiting, Waiting::KeptAwake(..));
-        let is_asleep = jobs::is_asleep(self.cluster, &self.plan.progress);
+        let is_asleep = plan::is_asleep(self.cluster, &self.plan.progress);
         is_asleep && !self.plan.waiting.iter().any(is_kept)
     }
 }

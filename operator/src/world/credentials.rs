@@ -7,7 +7,7 @@ use crds::status::{RotationStep, Tls};
 use jiff::Timestamp;
 
 use super::object::Owner;
-use super::reading::Reading;
+use super::secret_poll::Reading;
 
 /// Secrets are never listed or watched, so this holds only what the operator has written or read by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

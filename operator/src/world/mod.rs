@@ -3,20 +3,20 @@
 //! It comes from caches and is always slightly stale. Where that could do harm, `apply` rechecks against the API server
 //! right before it acts.
 
+mod access;
 pub mod backups;
 mod budget;
+mod cert_lifetimes;
 mod cluster;
 mod credentials;
-mod lives;
+mod format;
 mod member;
 mod object;
 mod pod;
 pub mod quorum;
-mod reading;
 mod restore;
-mod rules;
+mod secret_poll;
 mod volume;
-mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,22 +24,22 @@ use crds::job::{Job, Ordered};
 use crds::status::{Identity, LogId};
 use crds::{MemberId, TaskStoreCluster, TaskStoreClusterStatus, Violation};
 
+pub use access::{Issuer, Signer, Told, audiences, unknown_keys};
 pub use backups::{Backups, DrillPod};
 pub use budget::Budget;
+pub use cert_lifetimes::{AUTHORITY_LIFE, Lives};
 pub use cluster::{
     Key, cluster_name, identity, is_looked_after, job, key, namespace, recorded, uid,
 };
 pub use credentials::{Authority, ClientSecret, Credentials};
-pub use lives::{AUTHORITY_LIFE, Lives};
+pub use format::{clock, digest, list, short};
 pub use member::{Filled, Link, Member, Phase, Raft, Reach, Report};
 pub use object::{Drift, Life, Object, Owner, Refused, Seen};
 pub use pod::{Access, App, Pod, PodPhase, Start, Trouble};
 pub use quorum::{Guard, Leader};
-pub use reading::Reading;
 pub use restore::{InPlace, Restore, RestoreOrder};
-pub use rules::{Issuer, Signer, Told, audiences, unknown_keys};
+pub use secret_poll::Reading;
 pub use volume::{Volume, VolumeState};
-pub use words::{clock, digest, list, short};
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Observed {

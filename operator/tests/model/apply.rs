@@ -578,7 +578,7 @@ async fn a_pod_is_created_only_for_its_members_original_pvc() {
         start: Start::Serve,
         is_voter: true,
     })];
-    let mut volume = json!(resources::volume_claim::build(&cluster, "c", member));
+    let mut volume = json!(resources::pvc::build(&cluster, "c", member));
     volume["metadata"]["uid"] = json!("u");
     volume["metadata"]["resourceVersion"] = json!("1");
     let changed = |at: &str, to: Value| {
@@ -590,7 +590,7 @@ async fn a_pod_is_created_only_for_its_members_original_pvc() {
     retired["metadata"]["labels"][label::RETIRED] = json!("true");
     let mut ending = volume.clone();
     ending["metadata"]["deletionTimestamp"] = json!("2026-11-25T12:00:00Z");
-    let another = resources::volume_claim::build(&cluster, "c", MemberId::new(1, 2));
+    let another = resources::pvc::build(&cluster, "c", MemberId::new(1, 2));
     let of_another = changed("/metadata/labels", json!(another.metadata.labels));
     let made_again = changed("/metadata/uid", json!("v"));
     for wrong in [

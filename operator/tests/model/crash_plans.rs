@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 
 use operator::world::Life;
 
-use crate::stories::{PASSES_MAX, STORIES, Story, chosen, outlast, settle, turn_and_pass};
-use crate::world::trouble::{Effects, TROUBLES, Trouble};
+use crate::cases::{PASSES_MAX, STORIES, Story, chosen, outlast, settle, turn_and_pass};
+use crate::world::faults::{Effects, TROUBLES, Trouble};
 use crate::world::{World, runs};
 
 /// How many passes an outdated API server is behind.

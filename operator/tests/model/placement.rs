@@ -9,7 +9,7 @@ use crds::cluster::{AccessMode, Spread, VolumePolicy};
 use crds::conditions::get;
 use crds::{ConditionType, MemberId};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use operator::resources::{inputs, revisions};
+use operator::resources::{revisions, spec_hash};
 use operator::world::Trouble;
 
 /// Returns a store with as many nodes as members, which must not share one.
@@ -161,5 +161,5 @@ fn pods_of_the_first_renderer_stay_until_the_user_changes_something() {
     world.run();
     assert!(uids(&world).is_disjoint(&before));
     let mut pods = world.objects.pods.values();
-    assert!(pods.all(|pod| pod.renderer_revision == inputs::RENDERER_REVISION));
+    assert!(pods.all(|pod| pod.renderer_revision == spec_hash::RENDERER_REVISION));
 }

@@ -9,7 +9,7 @@ use crds::{ConditionType, MemberId, TaskStoreCluster};
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::actions::{Action, MemberAction, ObjectAction, PodAction, PodEnd, VolumeAction};
-use operator::jobs::{Plan, Waiting, Wanted, outdated};
+use operator::plan::{Plan, Waiting, Wanted, outdated};
 use operator::world::{Guard, Life, Owner, Phase, PodPhase, Seen, VolumeState};
 
 /// Returns the plan without the parts that every plan has: recorded progress, and the next check of certificates.

@@ -4,7 +4,7 @@ use crds::backup::BackupPhase;
 use operator::actions::{Action, Cost, PodAction, VolumeAction};
 use operator::world::{PodPhase, Start};
 
-use crate::world::trouble::Effects;
+use crate::world::faults::Effects;
 use crate::world::{World, m};
 
 #[test]

@@ -8,7 +8,7 @@ use crate::world::{World, m};
 use crds::MemberId;
 use crds::cluster::VolumePolicy;
 use crds::status::{Health, LogId, OperationKind, RecoveryOffer, Step};
-use operator::jobs::plan;
+use operator::plan::plan;
 use operator::world::{Life, VolumeState};
 
 /// Returns a cluster in which all members except `left` run on nodes without power.

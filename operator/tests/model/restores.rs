@@ -468,7 +468,7 @@ fn an_in_place_restore_is_left_to_a_cluster_that_uses_its_accepted_spec() {
         field: "spec.image".into(),
         message: "it is forbidden".into(),
     }];
-    let plan = operator::jobs::plan(&cluster, &observed, now());
+    let plan = operator::plan::plan(&cluster, &observed, now());
     cluster.status = Some(operator::status::next(
         &cluster,
         &observed,

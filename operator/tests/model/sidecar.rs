@@ -27,7 +27,7 @@ fn spec(template: Value) -> PodSpec {
 }
 
 fn hash(template: &Value) -> String {
-    let revision = resources::inputs::RENDERER_REVISION;
+    let revision = resources::spec_hash::RENDERER_REVISION;
     resources::revisions::template_hash(&cluster(template.clone()), revision).unwrap()
 }
 

@@ -1,6 +1,6 @@
 //! Runs the same stories with an operator whose view of the world is minutes old.
 
-use crate::stories::{chosen, outlast};
+use crate::cases::{chosen, outlast};
 use crate::world::{World, runs};
 
 /// Returns the whole world, except for what an operator keeps in memory.

@@ -595,7 +595,7 @@ impl World {
         self.stamp(&mut pod.metadata);
         let annotations = pod.metadata.annotations.as_ref().expect("rendered");
         let hash = annotations.get(annotation::TEMPLATE_HASH).cloned();
-        let revision = resources::inputs::RENDERER_REVISION;
+        let revision = resources::spec_hash::RENDERER_REVISION;
         assert_eq!(hash, resources::revisions::template_hash(cluster, revision));
         let uid = pod.metadata.uid.clone().expect("stamped");
         if asks_too_much(&pod) {

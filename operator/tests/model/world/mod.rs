@@ -11,24 +11,24 @@
 mod access;
 pub mod backups;
 mod bucket;
-mod calls;
-mod changes;
-mod claims;
+mod client_writes;
 mod effects;
+pub mod faults;
 pub mod fields;
 mod in_place;
 mod kubernetes;
+mod membership;
 pub mod placement;
+mod pvcs;
 mod raft;
 pub mod runs;
 pub mod server;
 mod services;
 pub mod sidecar;
-pub mod trouble;
+mod triggers;
 mod trust;
 mod volumes;
 pub mod watches;
-mod work;
 
 use operator::actions::Action;
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,7 +38,7 @@ use crds::{MemberId, TaskStoreCluster};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use operator::error::Error;
-use operator::jobs::{Plan, plan};
+use operator::plan::{Plan, plan};
 use operator::resources::disruption_budget;
 use operator::status;
 use operator::world::backups::Orders;
@@ -102,7 +102,7 @@ pub struct World {
     /// Whether the operator's process has just started: no member has reported to it, and it knows of no Secret.
     is_new_process: bool,
     /// The trigger of the next pass; none before the first one.
-    called: Option<calls::Called>,
+    called: Option<triggers::Called>,
     counter: u64,
 }
 
@@ -353,8 +353,8 @@ impl World {
     pub fn write_status(&mut self, status: crds::TaskStoreClusterStatus) {
         let stored = serde_json::json!({"operation": status.operation});
         let read: crds::TaskStoreClusterStatus = serde_json::from_value(stored).expect("a status");
-        let jobs = [&read, &status].map(|it| it.operation.as_ref().map(|it| &it.job));
-        assert_eq!(jobs[0], jobs[1], "the next operator reads another job");
+        let plan = [&read, &status].map(|it| it.operation.as_ref().map(|it| &it.job));
+        assert_eq!(plan[0], plan[1], "the next operator reads another job");
         let version = self.fresh("v");
         let identity = status.identity.as_ref();
         self.objects.cluster_id = identity.map(|identity| identity.cluster_id.clone());

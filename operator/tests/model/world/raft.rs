@@ -10,7 +10,7 @@ use operator::world::{
     Start,
 };
 
-use super::work::held;
+use super::client_writes::held;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Disk {

@@ -22,7 +22,7 @@ impl World {
             return;
         }
         self.assert_left(member, "a volume is made for it");
-        let mut claim = resources::volume_claim::build(&cluster, &identity.cluster_id, member);
+        let mut claim = resources::pvc::build(&cluster, &identity.cluster_id, member);
         self.stamp(&mut claim.metadata);
         let volume = objects::volume(&claim, &self.uid()).expect("what we render can be read");
         self.disks.insert(volume.uid.clone(), Disk::default());

@@ -1,0 +1,182 @@
+//! Reads the pod of a restore test, and its result.
+
+use crds::destination::Lineage;
+use crds::names::annotation;
+use crds::restore::RestoreUpto;
+use crds::status::{Drill, DrillOutcome, LogId, Restored, whole_seconds};
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1 as core;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use serde::Deserialize;
+
+use super::objects::{life, owner, trouble_of};
+use crate::resources::annotation_of;
+use crate::resources::restore_test::CONTAINER;
+use crate::world::backups::interrupted;
+use crate::world::{DrillPod, Owner};
+
+/// The container's termination message, written by the `taskstore` binary.
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Report {
+    Drilled {
+        restorable: Facts,
+        compared: Option<String>,
+        gap: Option<String>,
+    },
+    /// `is_final` means that a retry would fail the same way.
+    Problem { words: String, is_final: bool },
+}
+
+#[derive(Deserialize)]
+struct Facts {
+    #[serde(with = "OfLineage")]
+    lineage: Lineage,
+    backup: String,
+    log_id: LogId,
+    wall_time_ms: i64,
+    state_hash: String,
+    tasks: i64,
+}
+
+#[derive(Deserialize)]
+#[serde(remote = "Lineage")]
+struct OfLineage {
+    cluster_id: String,
+    incarnation: u16,
+}
+
+/// Returns `None` for other pods, and for restore tests of a previous cluster with this name.
+pub fn drill(pod: &core::Pod, cluster_uid: &str) -> Option<DrillPod> {
+    let meta = &pod.metadata;
+    let status = pod.status.clone().unwrap_or_default();
+    let about = annotation_of(meta, annotation::DRILL_OF)?;
+    let shipped_to = annotation_of(meta, annotation::SHIPPED_TO);
+    if owner(meta, cluster_uid) != Owner::Ours {
+        return None;
+    }
+    let phase = status.phase.as_deref();
+    let pending =
+        matches!(phase, None | Some("Pending")).then(|| match trouble_of(&status, CONTAINER) {
+            Some(trouble) => trouble.words().to_owned(),
+            None => "no reason reported".to_owned(),
+        });
+    let end = matches!(phase, Some("Succeeded" | "Failed"));
+    Some(DrillPod {
+        uid: meta.uid.clone()?,
+        created: meta.creation_timestamp.as_ref()?.0,
+        life: life(meta),
+        about: about.to_owned(),
+        shipped_to: shipped_to.and_then(|to| to.parse().ok()),
+        pending,
+        end: end.then(|| ended(about, meta.creation_timestamp.as_ref(), &status)),
+    })
+}
+
+fn ended(about: &str, created: Option<&Time>, status: &core::PodStatus) -> Drill {
+    let mut containers = status.container_statuses.iter().flatten();
+    let ended = containers.find_map(|known| known.state.as_ref()?.terminated.as_ref());
+    let at = ended.and_then(|it| it.finished_at.as_ref()).or(created);
+    let message = ended.and_then(|ended| ended.message.as_deref());
+    let report = message.and_then(|message| serde_json::from_str(message).ok());
+    let mut drill = interrupted(at.map_or(Timestamp::UNIX_EPOCH, |at| at.0), about, None);
+    match report {
+        Some(Report::Drilled {
+            restorable,
+            compared,
+            gap,
+        }) => {
+            drill.outcome = DrillOutcome::Passed;
+            drill.restorable = Some(restored(restorable));
+            (drill.compared, drill.gap) = (compared, gap);
+        }
+        Some(Report::Problem { words, is_final }) => {
+            drill.message = Some(words);
+            if is_final {
+                drill.outcome = DrillOutcome::Failed;
+            }
+        }
+        // Without a report, the container was killed.
+        None => {
+            let reason = ended.and_then(|ended| ended.reason.as_deref());
+            let reason = reason.or(status.reason.as_deref()).unwrap_or("no reason");
+            drill.message = Some(format!("the pod was killed: {reason}"));
+        }
+    }
+    drill
+}
+
+fn restored(facts: Facts) -> Restored {
+    Restored {
+        parent: facts.lineage,
+        backup: facts.backup,
+        log_id: facts.log_id,
+        restored_to: whole_seconds(facts.wall_time_ms),
+        state_hash: facts.state_hash,
+        tasks: facts.tasks,
+        claimed: false,
+        upto: RestoreUpto::default(),
+        restore: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn end_of(reason: &str, message: Option<&str>) -> Drill {
+        let pod = json!({
+            "metadata": {
+                "uid": "u", "creationTimestamp": "2026-01-31T11:00:00Z",
+                "annotations": {annotation::DRILL_OF: "about"},
+                "ownerReferences": [{
+                    "apiVersion": "", "kind": "", "name": "", "uid": "c-uid", "controller": true,
+                }],
+            },
+            "status": {"phase": "Failed", "containerStatuses": [{
+                "name": "drill", "image": "", "imageID": "", "ready": false, "restartCount": 0,
+                "state": {"terminated": {
+                    "exitCode": 1, "reason": reason, "message": message, "finishedAt": "2026-01-31T12:00:00Z",
+                }},
+            }]},
+        });
+        let pod = serde_json::from_value(pod).expect("a pod");
+        assert_eq!(drill(&pod, "another"), None, "an earlier cluster's");
+        drill(&pod, "c-uid")
+            .expect("a drill")
+            .end
+            .expect("it has ended")
+    }
+
+    #[test]
+    fn the_result_comes_from_the_termination_message_or_reason() {
+        let passed = r#"{"drilled": {"restorable": {"lineage": {"cluster_id": "c", "incarnation": 2},
+            "backup": "b-2", "log_id": {"term": 3, "index": 9}, "wall_time_ms": 1769860800123,
+            "state_hash": "5a", "tasks": 4}, "compared": "b-1", "gap": null}}"#;
+        let passed = end_of("Completed", Some(passed));
+        assert_eq!(
+            (passed.outcome, passed.compared.as_deref()),
+            (DrillOutcome::Passed, Some("b-1"))
+        );
+        let restorable = passed.restorable.expect("it has passed");
+        assert_eq!((restorable.tasks, restorable.log_id.index), (4, 9));
+        assert_eq!(
+            restorable.restored_to.0.subsec_nanosecond(),
+            0,
+            "as it is written"
+        );
+        let problem = |is_final: bool| {
+            let said = json!({"problem": {"words": "a is damaged", "is_final": is_final}});
+            end_of("Error", Some(&said.to_string()))
+        };
+        assert_eq!(problem(true).message.as_deref(), Some("a is damaged"));
+        assert_eq!(problem(true).outcome, DrillOutcome::Failed);
+        assert_eq!(problem(false).outcome, DrillOutcome::Interrupted);
+        let killed = end_of("OOMKilled", None);
+        assert_eq!(killed.outcome, DrillOutcome::Interrupted);
+        let words = killed.message.expect("why");
+        assert!(words.contains("OOMKilled"), "{words}");
+    }
+}

@@ -1,0 +1,102 @@
+//! Backups: destination check, execution, schedule, retention, log shipping and restore tests.
+//!
+//! ```text
+//!  destination ─valid─▶ execution ─▶ schedule ─▶ retention ─▶ shipping ─▶ restore_test
+//! ```
+//!
+//! Members do the work. It changes the bucket, never the store, and is idempotent: any member can repeat a backup under
+//! the same name and will find it in the bucket.
+
+pub mod destination;
+mod execution;
+mod restore_test;
+mod retention;
+pub mod schedule;
+pub mod scope;
+mod shipper;
+mod shipping;
+
+use crds::TaskStoreCluster;
+use crds::job::Job;
+use crds::status::BackupStatus;
+use crds::validate::obstacles_to_backups;
+
+use crate::plan::backups::scope::{GRACE, Scope, failed, note, waiting};
+use crate::plan::draft::Draft;
+use crate::plan::reports::{Readiness, Standing};
+use crate::world::backups::Order;
+
+pub fn plan(draft: &mut Draft<'_>) {
+    let Some(scope) = Scope::of(draft.cluster, draft.identity) else {
+        return unwanted(draft);
+    };
+    let (invalid, is_all) = invalid(draft.cluster);
+    let standing = match &invalid {
+        // A running backup is still tracked, but no new one starts.
+        Some(words) if is_all => Standing::Unchecked(words.clone()),
+        _ => destination::plan(draft, &scope),
+    };
+    execution::plan(draft, &scope, &standing);
+    let is_accepted = standing == Standing::Accepted;
+    // An in-place restore reads backups that retention might delete, so retention and restore tests pause.
+    let goes_back = matches!(draft.job(), Some(Job::RestoreInPlace(_)));
+    if is_accepted {
+        schedule::plan(draft, &scope);
+    }
+    if is_accepted && !goes_back {
+        retention::plan(draft, &scope);
+    }
+    let unshipped = shipping::plan(draft, &scope, is_accepted);
+    restore_test::plan(draft, &scope, is_accepted && !goes_back);
+    let verified = restore_test::verified(draft, &scope);
+    let pruned = draft.orders().prune.as_ref().and_then(Order::news);
+    draft.plan.backup_ready = Some(Readiness {
+        invalid,
+        standing,
+        unshipped,
+        is_pruning_put_off: pruned.is_some_and(|pruned| pruned.is_put_off),
+        verified,
+    });
+}
+
+/// Returns the first validation error in `spec.backup`, and whether it disables all backups. An invalid schedule leaves
+/// on-demand backups and log shipping working. Invalid objects exist because they can predate a rule.
+fn invalid(cluster: &TaskStoreCluster) -> (Option<String>, bool) {
+    let of_schedule = ["spec.backup.schedule", "spec.backup.timeZone"];
+    let mut broken = obstacles_to_backups(cluster);
+    broken.sort_by_key(|one| of_schedule.contains(&one.field.as_ref()));
+    let Some(first) = broken.first() else {
+        return (None, false);
+    };
+    let is_all = !of_schedule.contains(&first.field.as_ref());
+    let what = match is_all {
+        true => "backups are disabled",
+        false => "scheduled backups are disabled",
+    };
+    (Some(format!("{what}: {first}")), is_all)
+}
+
+/// Winds down backups after `spec.backup` was removed.
+fn unwanted(draft: &mut Draft<'_>) {
+    shipping::stop(draft);
+    restore_test::unwanted(draft);
+    if draft.plan.backup().shipper.is_none() {
+        draft.note_backup(|known| *known = BackupStatus::default());
+    }
+    let words = "the cluster has no backup destination (spec.backup)";
+    for backup in draft.observed.backups.open() {
+        let status = match draft.has_come(backup.created + GRACE) {
+            true => failed(backup, words),
+            false => waiting(backup, words),
+        };
+        note(draft, backup, status);
+    }
+}
+
+/// Marks unfinished backups as waiting for the end of hibernation.
+pub fn put_off(draft: &mut Draft<'_>) {
+    for backup in draft.observed.backups.open() {
+        let words = "waiting for the cluster to resume from hibernation (spec.hibernated)";
+        note(draft, backup, waiting(backup, words));
+    }
+}

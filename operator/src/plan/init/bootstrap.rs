@@ -1,0 +1,103 @@
+//! Bootstraps a new store: formats the founders' volumes, then calls `initialize` with the founders recorded in status,
+//! so that a retry uses the same set.
+
+use crds::MemberId;
+use crds::job::{BootstrapStep, Job};
+
+use crate::actions::{MemberAction, VolumeAction};
+use crate::plan::draft::Draft;
+use crate::plan::maintenance::access;
+use crate::plan::waiting::Waiting;
+use crate::world::{Phase, VolumeState};
+
+pub fn begin(draft: &mut Draft<'_>, cluster_id: &str, founders: Vec<MemberId>) {
+    draft.begin(Job::Bootstrap(BootstrapStep::Format(founders.clone())));
+    draft.note_identity(cluster_id, founders, false);
+}
+
+pub fn plan(draft: &mut Draft<'_>) {
+    let (identity, observed) = (draft.identity, draft.observed);
+    if identity.initialized {
+        return end(draft);
+    }
+    let founders = &identity.founders;
+    let mut reports = founders.iter().filter_map(|it| observed.report_of(*it));
+    if reports.any(|report| report.initialized) {
+        draft.note_identity(&identity.cluster_id, founders.clone(), true);
+        return draft.wait(Waiting::Initialized);
+    }
+    if stamp(draft, founders)
+        && let Some(first) = founders.first()
+    {
+        draft.step(Job::Bootstrap(BootstrapStep::Initialize(founders.clone())));
+        access::begin(draft, founders);
+        draft.act(MemberAction::Initialize {
+            on: *first,
+            voters: founders.clone(),
+        });
+    }
+}
+
+/// Completes a bootstrap, adoption, recovery or restore once there is a leader outside joint consensus.
+fn end(draft: &mut Draft<'_>) {
+    use Job::{Adopt, Bootstrap, Recover, RecoverClaims, Restore};
+    let Some(Bootstrap(_) | Adopt(_) | Recover(_) | RecoverClaims(_) | Restore(_)) = draft.job()
+    else {
+        return;
+    };
+    match draft.leader {
+        Some(leader) if !leader.raft.membership.is_joint() => {
+            draft.plan.progress.recovery = None;
+            draft.finish();
+        }
+        _ => draft.wait(Waiting::Leader),
+    }
+}
+
+/// Formats and labels blank volumes. Returns true once all are labelled and every member currently reports its volume
+/// as formatted and intact.
+pub fn stamp(draft: &mut Draft<'_>, members: &[MemberId]) -> bool {
+    let (mut all, mut unheard) = (true, Vec::new());
+    for member in members {
+        all &= is_stamped(draft, *member, &mut unheard);
+    }
+    if !unheard.is_empty() {
+        draft.wait(Waiting::Reports(unheard));
+    }
+    all
+}
+
+fn is_stamped(draft: &mut Draft<'_>, member: MemberId, unheard: &mut Vec<MemberId>) -> bool {
+    let observed = draft.observed;
+    let Some(volume) = observed.volume_of(member) else {
+        return false;
+    };
+    let Some(report) = observed.report_of(member) else {
+        unheard.push(member);
+        return false;
+    };
+    let is_labelled = volume.state != VolumeState::Unformatted;
+    match report.phase {
+        // `healing` reports this volume as lost.
+        _ if !draft.is_the_one(volume) => {}
+        Phase::Starting => unheard.push(member),
+        // The member may have voted once its PVC is labelled or `initialize` may have been called, so a blank disk
+        // means data loss.
+        Phase::Blank if is_labelled || draft.is_initializing() => {
+            draft.wait(Waiting::VolumeLost(member));
+        }
+        Phase::Blank => draft.act(MemberAction::Format {
+            member,
+            volume_uid: volume.uid.clone(),
+        }),
+        Phase::Damaged => draft.wait(Waiting::Damaged(member, report.damage.clone())),
+        Phase::Empty | Phase::Recovering | Phase::Serving if report.volume_uid == volume.uid => {
+            if !is_labelled {
+                draft.act(VolumeAction::MarkFormatted(volume.seen()));
+            }
+            return is_labelled;
+        }
+        _ => {}
+    }
+    false
+}

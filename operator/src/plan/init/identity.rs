@@ -1,0 +1,117 @@
+//! Determines the identity of the cluster's store, and records it before anything else happens.
+//!
+//! An empty status does not imply a new cluster if a formatted volume with its name exists: backup tools, `kubectl
+//! replace --force` and recreation all drop the status.
+
+use std::collections::BTreeSet;
+
+use crds::MemberId;
+use crds::job::{AdoptStep, Job};
+
+use crate::plan::draft::Draft;
+use crate::plan::init::{FIRST_INCARNATION, adoption, bootstrap, from_pvcs};
+use crate::plan::maintenance::{healing, objects};
+use crate::plan::restore;
+use crate::plan::waiting::Waiting;
+use crate::world::{Life, Owner, PodPhase, Restore, Start, Volume, VolumeState, uid};
+
+/// Plans for a cluster without a recorded identity.
+pub fn plan(draft: &mut Draft<'_>) {
+    let earlier = earlier_objects(draft);
+    if !earlier.is_empty() {
+        return draft.wait(Waiting::EarlierObjects(earlier));
+    }
+    let mut pods = draft.observed.pods.values();
+    let someone_serves = pods.any(|pod| pod.start == Start::Serve && pod.phase != PodPhase::Ended);
+    if !someone_serves && from_pvcs::take(draft) {
+        return;
+    }
+    let mut volumes: Vec<&Volume> = draft.observed.volumes.values().collect();
+    volumes.retain(|volume| volume.state != VolumeState::Retired);
+    let mut formatted = volumes.clone();
+    formatted.retain(|volume| volume.state == VolumeState::Formatted);
+    // An unformatted volume of a later incarnation is left over from an unfinished in-place restore.
+    let is_beside = |volume: &Volume| {
+        let is_earlier = |other: &&Volume| {
+            other.cluster_id == volume.cluster_id
+                && other.member.incarnation() < volume.member.incarnation()
+        };
+        volume.state == VolumeState::Unformatted && formatted.iter().any(is_earlier)
+    };
+    volumes.retain(|volume| !is_beside(volume));
+    if let Some(Restore::Pending | Restore::Ordered(_)) = &draft.observed.restore {
+        // A restore must not adopt the store of a previous cluster with this name.
+        let earlier = formatted.iter();
+        let earlier = earlier.filter(|volume| volume.cluster_id != uid(draft.cluster));
+        let names: Vec<String> = earlier.map(|volume| volume.name.clone()).collect();
+        if !names.is_empty() {
+            draft.wait(Waiting::VolumesBeforeRestore(names));
+            return restore::look_again(draft);
+        }
+    }
+    let ids = volumes.iter();
+    let ids = ids.map(|volume| (volume.cluster_id.clone(), volume.member.incarnation()));
+    let mut ids: BTreeSet<(String, u16)> = ids.collect();
+    if ids.len() > 1 {
+        let ids = ids.iter();
+        let ids = ids.map(|(id, incarnation)| format!("{id}/{incarnation}"));
+        return draft.wait(Waiting::VolumesOfSeveralClusters(ids.collect()));
+    }
+    let Some((cluster_id, _)) = ids.pop_first() else {
+        // A new store's ID is the cluster's UID, so concurrent operators agree on it.
+        let first = MemberId::new(FIRST_INCARNATION, draft.next_number());
+        return match draft.cluster.spec.restored_by {
+            Some(_) => restore::begin(draft),
+            None => found(draft, uid(draft.cluster), first),
+        };
+    };
+    let mut members: Vec<MemberId> = volumes.iter().map(|volume| volume.member).collect();
+    members.sort_unstable();
+    if formatted.is_empty() {
+        let first = members[0];
+        match draft.cluster.spec.restored_by {
+            Some(_) => restore::resume(draft, &cluster_id, first),
+            // No volume was ever formatted, so no membership exists and the bootstrap can restart.
+            None => found(draft, &cluster_id, first),
+        }
+    } else if someone_serves {
+        ask(draft, &cluster_id);
+    } else if let Some(Job::Adopt(_)) = draft.job() {
+        objects::plan(draft, &cluster_id);
+        adoption::plan(draft, &cluster_id, &members);
+    } else {
+        draft.begin(Job::Adopt(AdoptStep::Inspect(members)));
+    }
+}
+
+/// Bootstraps `spec.replicas` founders, numbered from `first`.
+fn found(draft: &mut Draft<'_>, cluster_id: &str, first: MemberId) {
+    let founders = (first.0..).take(draft.replicas()).map(MemberId);
+    bootstrap::begin(draft, cluster_id, founders.collect());
+}
+
+/// Rebuilds a lost status from the running leader, without stopping anything.
+fn ask(draft: &mut Draft<'_>, cluster_id: &str) {
+    let Some(leader) = draft.leader else {
+        draft.wait(Waiting::LostStatusWithoutLeader);
+        let pods = draft.observed.present_pods();
+        for pod in pods.filter(|pod| pod.phase == PodPhase::Ended) {
+            healing::clear(draft, pod);
+        }
+        return objects::plan(draft, cluster_id);
+    };
+    let voters = leader.voters().iter().copied();
+    draft.note_identity(cluster_id, voters.collect(), true);
+    draft.note_membership();
+}
+
+/// Returns the pods and PVCs of a previous cluster with this name that are still being deleted.
+fn earlier_objects(draft: &Draft<'_>) -> Vec<String> {
+    let pods = draft.observed.pods.values();
+    let pods = pods.filter(|pod| pod.owner == Owner::Other);
+    let volumes = draft.observed.volumes.values();
+    let volumes = volumes.filter(|it| it.owner == Owner::Other || it.life == Life::Deleting);
+    let volumes = volumes.map(|volume| format!("PVC {}", volume.name));
+    let pods = pods.map(|pod| format!("pod {}", pod.name));
+    pods.chain(volumes).collect()
+}

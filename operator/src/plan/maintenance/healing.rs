@@ -1,0 +1,187 @@
+//! Self-healing: ensures that every member of the roster has a certificate, a PVC and a running pod.
+//!
+//! A terminated pod is deleted by UID and recreated with the same volume and identity. A PVC is created only for a
+//! member that never had one: a member that may have voted must never restart on an empty disk.
+
+use crds::MemberId;
+use crds::cluster::{AccessMode, Spread};
+use jiff::SignedDuration;
+
+use crate::actions::{CertificateAction, PodAction, PodEnd, VolumeAction};
+use crate::plan::draft::Draft;
+use crate::plan::loss::{self, Loss};
+use crate::plan::maintenance::objects::must_issue;
+use crate::plan::maintenance::{objects, pod_update};
+use crate::plan::roster::Seat;
+use crate::plan::waiting::Waiting;
+use crate::world::{Life, Owner, Phase, Pod, PodPhase, Start, Trouble, Volume};
+
+/// Minimum time between two pods of a member, to avoid a hot loop on a node that rejects them.
+const POD_PAUSE: SignedDuration = SignedDuration::from_secs(5);
+
+pub fn plan(draft: &mut Draft<'_>) {
+    let mut startable = draft.seats();
+    startable.retain(|member, seat| has_volume(draft, *member, *seat));
+    // Group actions by kind, because adjacent actions of one kind run concurrently.
+    for member in startable.keys() {
+        certificate(draft, *member);
+    }
+    for (member, seat) in startable {
+        pod(draft, member, Start::Serve, seat);
+    }
+}
+
+/// Whether the member's volume exists. If not, creates it, or reports that it is lost.
+fn has_volume(draft: &mut Draft<'_>, member: MemberId, seat: Seat) -> bool {
+    let observed = draft.observed;
+    let volume = observed.volume_of(member);
+    if volume.is_none() && is_first(draft, member, seat) {
+        draft.act(VolumeAction::Create(member));
+        return false;
+    }
+    let is_another = volume.is_some_and(|volume| !draft.is_the_one(volume));
+    let loss = loss::volume(observed, member, draft.recorded_volume(member));
+    match loss {
+        Some(Loss::VolumeRetired) => draft.wait(Waiting::VolumeRetired(member)),
+        Some(_) if is_another && draft.leader.is_none() => {
+            draft.wait_for(member, Waiting::VolumesExchanged);
+        }
+        Some(_) => draft.wait(Waiting::VolumeLost(member)),
+        None => {
+            let was_formatted = draft.identity.initialized && seat != Seat::Joining;
+            if was_formatted && loss::disk(observed, member) == Some(Loss::Emptied) {
+                draft.wait(Waiting::VolumeLost(member));
+            }
+        }
+    }
+    loss.is_none()
+}
+
+/// Whether the member cannot have had a volume. A founder may have voted as soon as `initialize` was about to be
+/// called, even if the outcome was never recorded.
+fn is_first(draft: &Draft<'_>, member: MemberId, seat: Seat) -> bool {
+    let may_have_voted = draft.identity.initialized || draft.is_initializing();
+    draft.recorded_volume(member).is_none() && (!may_have_voted || seat == Seat::Joining)
+}
+
+/// Ensures the certificate and pod of a member that is not on the roster yet.
+pub fn start(draft: &mut Draft<'_>, member: MemberId, start: Start, seat: Seat) {
+    certificate(draft, member);
+    pod(draft, member, start, seat);
+}
+
+/// Ensures a member's certificate. It is always re-read before a pod is created, because the pod could not start if the
+/// Secret had been deleted.
+pub fn certificate(draft: &mut Draft<'_>, member: MemberId) {
+    let known = &draft.observed.credentials.member_expires;
+    let is_due =
+        must_issue(draft, known.get(&member).copied()) || draft.observed.credentials.is_stale;
+    let has_no_pod = draft.observed.pod_of(member).is_none();
+    if has_no_pod {
+        objects::look_again(draft);
+    }
+    if is_due || has_no_pod {
+        draft.act(CertificateAction::Ensure(member));
+    }
+}
+
+/// Ensures a pod in the given start mode. Pods are created in parallel, without any ordering between members.
+pub fn pod(draft: &mut Draft<'_>, member: MemberId, start: Start, seat: Seat) {
+    let (observed, is_voter) = (draft.observed, seat == Seat::Voter);
+    let starting = |members| Waiting::PodsStarting(members, None);
+    let Some(volume) = observed.volume_of(member) else {
+        return;
+    };
+    let Some(pod) = observed.pod_of(member) else {
+        draft.act(PodAction::Create {
+            member,
+            volume_uid: volume.uid.clone(),
+            start,
+            is_voter,
+        });
+        return draft.wait_for(member, starting);
+    };
+    if pod.life == Life::Deleting || pod.owner == Owner::Other {
+        return draft.wait_for(member, Waiting::PodsGone);
+    }
+    let is_through = match pod.start {
+        Start::Inspect => Some(PodEnd::Inspected),
+        Start::Rewrite { .. } | Start::RewriteAny | Start::Restore => Some(PodEnd::Rewritten),
+        Start::Serve => None,
+    };
+    if let Some(why) = is_through.filter(|_| start == Start::Serve) {
+        return draft.act(PodAction::Delete(pod.seen(), why));
+    }
+    if pod.phase == PodPhase::Ended {
+        return clear(draft, pod);
+    }
+    if pod_update::pod(draft, pod, seat) {
+        return draft.wait_for(member, starting);
+    }
+    if is_voter && !pod.is_voter {
+        draft.act(PodAction::MarkVoter(pod.seen()));
+    }
+    match &pod.trouble {
+        Some(Trouble::Unschedulable(words)) => {
+            draft.wait(Waiting::Unschedulable {
+                members: vec![member],
+                trouble: format!("{words}{}", missing_volume(draft, volume, words)),
+                lacks_node: draft.cluster.spec.scheduling.spread == Spread::Required
+                    && words.contains("anti-affinity"),
+            });
+        }
+        Some(Trouble::Container(words)) => {
+            let words = format!("{words}{}", old_node(draft, pod));
+            draft.wait_for(member, |all| {
+                Waiting::PodsStarting(all, Some(words.clone()))
+            });
+        }
+        None if pod.phase == PodPhase::Pending => draft.wait_for(member, starting),
+        None => {
+            if let Some(Phase::TooOld { known, needed }) = observed.phase_of(member) {
+                draft.wait_for(member, |members| Waiting::TooOld(members, known, needed));
+            }
+        }
+    }
+}
+
+/// Returns advice if the pod's node is too old for the access mode of its volume.
+fn old_node(draft: &Draft<'_>, pod: &Pod) -> &'static str {
+    let is_old = pod
+        .node
+        .iter()
+        .any(|it| draft.observed.old_nodes.contains(it));
+    match is_old && draft.cluster.spec.storage.access_mode == AccessMode::ReadWriteOncePod {
+        true => {
+            "; before Kubernetes 1.32, many storage drivers leave ReadWriteOncePod volumes owned by root, so the \
+             member cannot write to them: upgrade the nodes, or create the cluster with storage.accessMode \
+             ReadWriteOnce"
+        }
+        false => "",
+    }
+}
+
+/// Returns a hint about `spec.storage` if the pod is unschedulable because of an unbound PVC.
+fn missing_volume(draft: &Draft<'_>, volume: &Volume, trouble: &str) -> String {
+    let mut of_volume = ["PersistentVolumeClaim", "storageclass"].into_iter();
+    let is_of_volume = of_volume.any(|word| trouble.contains(word));
+    if !is_of_volume || volume.capacity_bytes.is_some() {
+        return String::new();
+    }
+    let storage = &draft.cluster.spec.storage;
+    let class = match &storage.class_name {
+        Some(class) => format!("storage class {class}"),
+        None => "the default storage class".to_owned(),
+    };
+    let size = &storage.size.0;
+    format!("; its PVC is unbound: no {size} volume is available from {class} (spec.storage)")
+}
+
+/// Deletes a terminated pod, so that its name can be reused.
+pub fn clear(draft: &mut Draft<'_>, pod: &Pod) {
+    let due = pod.created.checked_add(POD_PAUSE).unwrap_or(draft.now);
+    match draft.has_come(due) {
+        true => draft.act(PodAction::Delete(pod.seen(), PodEnd::Ended)),
+        false => draft.wait(Waiting::FailedPodPause(pod.member)),
+    }
+}

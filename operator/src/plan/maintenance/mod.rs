@@ -1,0 +1,14 @@
+//! Routine maintenance that needs no recorded operation: objects, volumes, pods, certificates, fencing and access
+//! rules.
+
+pub mod access;
+pub mod ca_rotation;
+pub mod expansion;
+pub mod feature_level;
+pub mod fence;
+pub mod healing;
+pub mod hibernation;
+pub mod leader_transfer;
+pub mod objects;
+pub mod pod_update;
+pub mod retirement;

@@ -1,0 +1,84 @@
+//! Cleans up after members whose removal is committed: labels the PVC retired, deletes the certificate and pod, and
+//! finally deletes the PVC if the spec says so.
+//!
+//! Users can set the label too, so nothing is deleted unless the current leader's membership confirms the removal.
+
+use crds::MemberId;
+use crds::cluster::VolumePolicy;
+use crds::job::Job;
+
+use crate::actions::{PodAction, PodEnd, VolumeAction};
+use crate::plan::draft::Draft;
+use crate::plan::roster::is_beside;
+use crate::world::{Life, Pod, Start, Volume, VolumeState};
+
+pub fn plan(draft: &mut Draft<'_>) {
+    let observed = draft.observed;
+    let volumes = observed.volumes.values();
+    for volume in volumes.filter(|volume| volume.life == Life::Present) {
+        let has_left = has_left(draft, volume.member, &volume.cluster_id);
+        match volume.state {
+            VolumeState::Retired => bury(draft, volume, has_left),
+            _ if !has_left => {}
+            VolumeState::Unformatted if is_unused(draft, volume) => bury(draft, volume, has_left),
+            _ => draft.act(VolumeAction::Retire(volume.seen(), None)),
+        }
+    }
+    for pod in observed.present_pods() {
+        let is_alone = observed.volume_of(pod.member).is_none();
+        if is_alone && has_left(draft, pod.member, &pod.cluster_id) {
+            unplace(draft, pod);
+        }
+    }
+}
+
+/// Whether a member is in neither the membership nor an operation. This needs a current leader whose report is already
+/// in status. Any operation that is about to add the member is then in status too, or else the action fails its
+/// recheck. Other phases report the wait while this is unknown.
+fn has_left(draft: &Draft<'_>, member: MemberId, cluster_id: &str) -> bool {
+    let Some(leader) = draft.serving() else {
+        return false;
+    };
+    let is_taking_up = matches!(draft.job(), Some(Job::Bootstrap(_) | Job::Adopt(_)));
+    !draft.plan.must_record(draft.cluster)
+        && !is_taking_up
+        && !is_beside(&draft.plan.progress, member)
+        && !leader.raft.membership.is_joint()
+        && cluster_id == draft.identity.cluster_id
+        && !draft.seats().contains_key(&member)
+}
+
+/// Whether the volume was created for a member of this incarnation that never joined, and so holds no data.
+fn is_unused(draft: &Draft<'_>, volume: &Volume) -> bool {
+    let member = volume.member;
+    member.incarnation() == draft.identity.incarnation
+        && draft.recorded_volume(member) == Some(&volume.uid)
+}
+
+/// Deletes a retired member's certificate and pod, and its PVC if it was never used or the spec says so.
+fn bury(draft: &mut Draft<'_>, volume: &Volume, has_left: bool) {
+    let member = volume.member;
+    match draft.observed.pod_of(member) {
+        Some(pod) if pod.life == Life::Deleting && !has_left => {}
+        // The node may be gone, leaving the pod terminating forever. If it comes back, it must not find a certificate.
+        Some(pod) if pod.life == Life::Deleting => _ = draft.withdraw_certificate(member),
+        Some(pod) if pod.start == Start::Inspect => {
+            draft.act(PodAction::Delete(pod.seen(), PodEnd::Inspected));
+        }
+        Some(pod) if has_left => unplace(draft, pod),
+        None if has_left
+            && !volume.is_kept
+            && (volume.state == VolumeState::Unformatted
+                || draft.cluster.spec.storage.when_scaled == VolumePolicy::Delete) =>
+        {
+            draft.act(VolumeAction::Delete(volume.seen()));
+        }
+        _ => {}
+    }
+}
+
+/// Deletes a member's certificate and pod, without waiting for the pod to terminate.
+fn unplace(draft: &mut Draft<'_>, pod: &Pod) {
+    draft.withdraw_certificate(pod.member);
+    draft.act(PodAction::Delete(pod.seen(), PodEnd::Retired));
+}

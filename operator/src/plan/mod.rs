@@ -1,0 +1,105 @@
+//! Decides what to do next, as a pure function: `plan(cluster, observed, now) -> Plan`. `phases` lists the steps in
+//! order, and each kind of operation has its own directory.
+//!
+//! The caller writes `Plan::progress` to status before it applies any of `Plan::actions`. A member is considered down
+//! only when a leader with a quorum says so.
+
+pub mod backups;
+mod budget;
+mod change;
+mod draft;
+mod init;
+pub mod loss;
+mod maintenance;
+mod membership;
+mod pod_diff;
+mod recover;
+mod replace;
+pub mod reports;
+mod restore;
+mod rollout;
+mod roster;
+mod scale;
+mod waiting;
+
+use crds::TaskStoreCluster;
+use draft::Draft;
+use init::{bootstrap, founders, identity};
+use jiff::Timestamp;
+use maintenance::{
+    access, ca_rotation, expansion, feature_level, fence, healing, hibernation, leader_transfer,
+    objects, retirement,
+};
+use restore::in_place;
+
+use crate::world::Observed;
+
+pub use draft::Plan;
+pub use maintenance::hibernation::is_asleep;
+pub use pod_diff::{Due, Wanted, outdated};
+pub use replace::spread::spread_paused_until;
+pub use roster::{Seat, is_beside, roster};
+pub use waiting::Waiting;
+
+pub fn plan(cluster: &TaskStoreCluster, observed: &Observed, now: Timestamp) -> Plan {
+    let mut draft = Draft::new(cluster, observed, now);
+    // Garbage collection deletes the objects of a deleted cluster, including any created now.
+    if cluster.metadata.deletion_timestamp.is_some() {
+        return draft.plan;
+    }
+    if cluster.spec.paused {
+        draft.wait(Waiting::Paused);
+        return draft.plan;
+    }
+    match &draft.recorded.identity {
+        Some(_) => phases(&mut draft),
+        None => identity::plan(&mut draft),
+    }
+    draft.wake_when_overdue();
+    draft.plan
+}
+
+fn phases(draft: &mut Draft<'_>) {
+    draft.note_membership();
+    objects::plan(draft, &draft.identity.cluster_id);
+    ca_rotation::plan(draft);
+
+    // Hibernation, restore and recovery exclude everything else.
+    if is_asleep(draft.cluster, &draft.plan.progress) {
+        in_place::put_off(draft);
+        backups::put_off(draft);
+        return hibernation::plan(draft);
+    }
+    if restore::plan(draft) {
+        // The restored data may need a larger volume.
+        return expansion::plan(draft);
+    }
+    if in_place::cutover::plan(draft) || recover::plan(draft) {
+        return;
+    }
+
+    // Start at most one operation, then close the PDB before anything disrupts a member.
+    in_place::begin(draft);
+    membership::plan(draft);
+    rollout::plan(draft);
+    replace::spread::plan(draft);
+    budget::plan(draft);
+
+    // Create PVCs and pods, and advance the operation.
+    founders::plan(draft);
+    healing::plan(draft);
+    bootstrap::plan(draft);
+    membership::change(draft);
+    rollout::change(draft);
+
+    leader_transfer::plan(draft);
+    retirement::plan(draft);
+    expansion::plan(draft);
+    fence::plan(draft);
+    feature_level::plan(draft);
+    access::plan(draft);
+
+    // Backups come last, so that the store never waits for a bucket.
+    in_place::online::prepare(draft);
+    backups::plan(draft);
+}

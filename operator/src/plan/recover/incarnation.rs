@@ -1,0 +1,82 @@
+//! Steps that end one incarnation of a store and start the next.
+
+use std::collections::BTreeSet;
+
+use crds::MemberId;
+use crds::status::Membership;
+
+use crate::actions::{PodAction, PodEnd, VolumeAction};
+use crate::plan::draft::Draft;
+use crate::plan::waiting::Waiting;
+use crate::world::{Life, Pod, PodPhase, Volume};
+
+/// Deletes the pods of earlier incarnations. Returns true once all are gone or listed in
+/// `spec.recovery.acceptUnconfirmed`.
+pub fn are_gone(draft: &mut Draft<'_>, new: MemberId, source: MemberId, why: PodEnd) -> bool {
+    let accepted = &draft.cluster.spec.recovery.accept_unconfirmed;
+    let pods = draft.observed.pods.values();
+    let earlier = pods.filter(|pod| pod.member.incarnation() < new.incarnation());
+    let (present, going): (Vec<&Pod>, _) = earlier.partition(|pod| pod.life == Life::Present);
+    let mut members: Vec<MemberId> = going.iter().map(|pod| pod.member).collect();
+    members.retain(|member| *member == source || !accepted.contains(member));
+    let is_done = present.is_empty() && members.is_empty();
+    for pod in present {
+        draft.act(PodAction::Delete(pod.seen(), why));
+    }
+    if !members.is_empty() {
+        draft.wait(Waiting::Unconfirmed { members, source });
+    }
+    is_done
+}
+
+/// Deletes inspection pods. Returns true once all are gone.
+pub fn are_read(draft: &mut Draft<'_>, these: impl Fn(MemberId) -> bool) -> bool {
+    let pods = draft.observed.pods.values();
+    let pods: Vec<&Pod> = pods.filter(|pod| these(pod.member)).collect();
+    for pod in &pods {
+        if pod.life == Life::Deleting {
+            draft.wait_for(pod.member, Waiting::PodsGone);
+        } else if pod.phase == PodPhase::Ended {
+            draft.act(PodAction::Delete(pod.seen(), PodEnd::Ended));
+        } else {
+            draft.act(PodAction::Delete(pod.seen(), PodEnd::Inspected));
+        }
+    }
+    pods.is_empty()
+}
+
+/// Records the new incarnation of a store, with the new member as its only voter.
+pub fn raise(draft: &mut Draft<'_>, cluster_id: &str, new: MemberId) {
+    draft.note_identity(cluster_id, vec![new], true);
+    draft.plan.progress.membership = Some(Membership {
+        voters: [new].into(),
+        ..Membership::default()
+    });
+}
+
+/// Retires the PVCs of earlier incarnations and deletes their members' certificates, so that a member started on one
+/// cannot connect. The data is kept. Returns true when done.
+pub fn retire_others(
+    draft: &mut Draft<'_>,
+    new: MemberId,
+    source: Option<MemberId>,
+    kept_for: Option<MemberId>,
+) -> bool {
+    let is_earlier = |member: MemberId| member.incarnation() < new.incarnation();
+    let volumes = draft.observed.volumes.values();
+    let ours = volumes.filter(|volume| volume.cluster_id == draft.identity.cluster_id);
+    let others = ours.filter(|volume| volume.is_in_use() && is_earlier(volume.member));
+    let others: Vec<&Volume> = others.collect();
+    let recorded = draft.recorded.members.iter().map(|known| known.id);
+    let trusted = recorded.chain(source);
+    let trusted = trusted.chain(others.iter().map(|volume| volume.member));
+    let trusted: BTreeSet<MemberId> = trusted.filter(|member| is_earlier(*member)).collect();
+    let mut is_done = others.is_empty();
+    for member in trusted {
+        is_done &= draft.withdraw_certificate(member);
+    }
+    for volume in others {
+        draft.act(VolumeAction::Retire(volume.seen(), kept_for));
+    }
+    is_done
+}

@@ -1,0 +1,120 @@
+//! Assesses a cluster without a leader: which members respond, where their logs end, and what a recovery would lose.
+
+use std::cmp::Reverse;
+
+use crds::MemberId;
+use crds::status::{Identity, LogId, RecoveryOffer, Survivor};
+use jiff::SignedDuration;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use crate::plan::draft::Draft;
+use crate::plan::loss;
+use crate::world::{Observed, Phase, Reach, Report, list, quorum, short};
+
+/// Delay before offering a recovery, so that restarting members can come back first.
+pub const OFFER_AFTER: SignedDuration = SignedDuration::from_secs(30);
+
+pub enum Assessed {
+    /// There is a leader, or enough voters respond to elect one.
+    Quorate,
+    /// No member has reported its log position.
+    Unheard,
+    Lost(RecoveryOffer),
+}
+
+/// Uses the newest membership that status or any member knows.
+pub fn assess(draft: &Draft<'_>) -> Assessed {
+    let (observed, identity) = (draft.observed, draft.identity);
+    if draft.leader.is_some() || !identity.initialized {
+        return Assessed::Quorate;
+    }
+    let members = observed.members.keys();
+    let members = members.filter(|member| member.incarnation() == identity.incarnation);
+    let reported = members.filter_map(|member| observed.report_of(*member)?.raft.as_ref());
+    let reported = reported.map(|raft| &raft.membership);
+    let recorded = draft.plan.progress.membership.iter();
+    let config = recorded.chain(reported).max_by_key(|known| known.log_id);
+    let Some(config) = config.filter(|known| !known.voters.is_empty()) else {
+        return Assessed::Unheard;
+    };
+    let is_able = |voter| observed.report_of(voter).is_some_and(is_sound);
+    if quorum::is_quorum(config, is_able) {
+        return Assessed::Quorate;
+    }
+    let members = config.members();
+    let mut reaches: Vec<(MemberId, Reach)> = reaches(observed, identity).collect();
+    reaches.retain(|(member, _)| members.contains(member));
+    let source = reaches.iter();
+    let source = source.max_by_key(|(member, reach)| (reach.last, Reverse(*member)));
+    let Some((source, reach)) = source.copied() else {
+        return Assessed::Unheard;
+    };
+    let earlier = draft.recorded.recovery.as_ref();
+    let since = earlier.map_or(Time(loss::begins(draft.now)), |known| known.since.clone());
+    let mut offer = RecoveryOffer {
+        since,
+        nonce: None,
+        source: None,
+        survivors: Vec::new(),
+        missing: Vec::new(),
+        loss_bound: None,
+    };
+    if offer.since.0 + OFFER_AFTER > draft.now {
+        return Assessed::Lost(offer);
+    }
+    let survivors = reaches.iter().map(|(member, reach)| Survivor {
+        id: *member,
+        last_log: reach.last,
+    });
+    offer.survivors = survivors.collect();
+    let answers = |member: &MemberId| reaches.iter().any(|(other, _)| other == member);
+    offer.missing = members.into_iter().filter(|it| !answers(it)).collect();
+    offer.nonce = Some(nonce(identity, &offer));
+    offer.source = Some(source);
+    let LogId { term, index } = reach.last;
+    offer.loss_bound = Some(format!(
+        "writes acknowledged after entry {} that are missing from the log of {}, which ends at {term}.{index}; only \
+         {} can have them",
+        reach.committed_index,
+        short(source),
+        list(&offer.missing)
+    ));
+    Assessed::Lost(offer)
+}
+
+/// Returns the log position of each member of this incarnation that responds and can read its disk.
+pub fn reaches<'a>(
+    observed: &'a Observed,
+    identity: &'a Identity,
+) -> impl Iterator<Item = (MemberId, Reach)> + 'a {
+    let members = observed.members.keys().copied();
+    members
+        .filter(|member| member.incarnation() == identity.incarnation)
+        .filter_map(|member| {
+            let report = observed.report_of(member).filter(|known| is_sound(known))?;
+            Some((member, report.raft.as_ref()?.reach?))
+        })
+}
+
+/// Whether a member can vote now, or will once it has replayed its log or got a newer image.
+fn is_sound(report: &Report) -> bool {
+    matches!(
+        report.phase,
+        Phase::Recovering | Phase::Serving | Phase::TooOld { .. }
+    )
+}
+
+/// Identifies exactly these survivors and this quorum loss. A later loss gets a different nonce.
+fn nonce(identity: &Identity, offer: &RecoveryOffer) -> String {
+    let mut hasher = blake3::Hasher::new();
+    hasher.update(identity.cluster_id.as_bytes());
+    hasher.update(&identity.incarnation.to_le_bytes());
+    hasher.update(&offer.since.0.as_second().to_le_bytes());
+    for survivor in &offer.survivors {
+        let LogId { term, index } = survivor.last_log;
+        for number in [survivor.id.0, term, index] {
+            hasher.update(&number.to_le_bytes());
+        }
+    }
+    hasher.finalize().to_hex().as_str()[..16].to_owned()
+}

@@ -1,0 +1,120 @@
+//! Rebalances voters that share a node, so that one node failure cannot take down two of them.
+//!
+//! When a free node is known, one of the voters is replaced as if it were lost, and the scheduler places the new
+//! member. A move has the lowest priority and starts only after all voters have been healthy for a while, so that a
+//! rolling node drain causes one move instead of many.
+//!
+//! A move is rolled back if something more urgent comes up, or if the new member is placed no better. The latter starts
+//! a cooldown, so a node that only looks free costs one attempt a day.
+
+use std::collections::BTreeMap;
+
+use crds::job::{Job, JoinStep};
+use crds::{MemberId, TaskStoreClusterStatus};
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use crate::plan::change::Change;
+use crate::plan::draft::Draft;
+use crate::plan::pod_diff::outdated;
+use crate::world::Leader;
+
+const PAUSE: SignedDuration = SignedDuration::from_hours(24);
+
+pub fn plan(draft: &mut Draft<'_>) {
+    let (Some(leader), Some(_)) = (draft.serving(), &draft.observed.free_node) else {
+        return;
+    };
+    if draft.operation().is_some() || !is_all_well(draft, &leader) {
+        return;
+    }
+    let Some(victim) = most_crowded(draft, &leader) else {
+        return;
+    };
+    let not_before =
+        spread_paused_until(&draft.plan.progress).max(well_for_long_at(draft, &leader));
+    if not_before.is_none_or(|at| draft.has_come(at)) {
+        draft.begin(Job::Replace(victim, JoinStep::Reserve));
+    }
+}
+
+/// Whether the running replacement moves a healthy voter. `status.replacements` lists only those of lost voters.
+fn is_move(draft: &Draft<'_>) -> bool {
+    let counted = &draft.plan.progress.replacements;
+    draft
+        .operation()
+        .is_some_and(|it| !counted.contains(&it.started_at))
+}
+
+/// Returns the end of the cooldown after a failed move.
+pub fn spread_paused_until(progress: &TaskStoreClusterStatus) -> Option<Timestamp> {
+    let failed_at = progress.spread_failed_at.as_ref()?.0;
+    failed_at.checked_add(PAUSE).ok()
+}
+
+fn is_all_well(draft: &Draft<'_>, leader: &Leader<'_>) -> bool {
+    let is_well = |voter: &MemberId| {
+        leader.is_caught_up(*voter)
+            && draft.loss(leader, *voter).is_none()
+            && draft.observed.is_ready(*voter)
+    };
+    !draft.is_changing()
+        && leader.voters().len() == draft.replicas()
+        && leader.voters().iter().all(is_well)
+        && outdated(draft.cluster, draft.observed).is_empty()
+}
+
+/// Returns when all voters will have been healthy for `spec.replacement.after`.
+fn well_for_long_at(draft: &Draft<'_>, leader: &Leader<'_>) -> Option<Timestamp> {
+    let members = draft.recorded.members.iter();
+    let voters = members.filter(|known| leader.voters().contains(&known.id));
+    let since = voters.filter_map(|known| Some(draft.due(known.id, known.since.as_ref()?.0)));
+    since.max()
+}
+
+/// Returns the youngest voter on the node that has the most voters, but never the leader. None if no voters
+/// share a node.
+fn most_crowded(draft: &Draft<'_>, leader: &Leader<'_>) -> Option<MemberId> {
+    let mut by_node: BTreeMap<&String, Vec<MemberId>> = BTreeMap::new();
+    for voter in leader.voters() {
+        if let Some(node) = draft.observed.node_of(*voter) {
+            by_node.entry(node).or_default().push(*voter);
+        }
+    }
+    let crowd = by_node.into_values().max_by_key(Vec::len)?;
+    let others = crowd.iter().filter(|voter| **voter != leader.id);
+    others.max().copied().filter(|_| crowd.len() > 1)
+}
+
+/// Whether the move should continue.
+pub fn goes_on(draft: &mut Draft<'_>, change: &Change<'_>, victim: MemberId) -> bool {
+    is_move(draft) && is_better_off(draft, change) && !is_outranked(draft, &change.leader, victim)
+}
+
+/// Whether the new member joins in time, and on a node without another voter.
+fn is_better_off(draft: &Draft<'_>, change: &Change<'_>) -> bool {
+    let (observed, membership) = (draft.observed, &change.leader.raft.membership);
+    change.new.iter().all(|new| {
+        let node = observed.node_of(*new);
+        let mut others = membership
+            .voters
+            .iter()
+            .filter(|it| !change.old.contains(it));
+        let is_alone = others.all(|other| observed.node_of(*other) != node);
+        (node.is_none() || is_alone) && (membership.contains(*new) || !draft.is_overdue())
+    })
+}
+
+/// Whether scaling or another voter's replacement takes priority.
+fn is_outranked(draft: &mut Draft<'_>, leader: &Leader<'_>, victim: MemberId) -> bool {
+    let voters = leader.voters();
+    let mut others = voters.iter().filter(|voter| **voter != victim);
+    draft.replicas() != voters.len() || others.any(|other| draft.is_lost_for_good(leader, *other))
+}
+
+/// Starts the cooldown, unless the move was only preempted.
+pub fn note_end(draft: &mut Draft<'_>, leader: &Leader<'_>, victim: MemberId) {
+    if is_move(draft) && !is_outranked(draft, leader, victim) {
+        draft.plan.progress.spread_failed_at = Some(Time(draft.now));
+    }
+}

@@ -1,0 +1,160 @@
+//! In-place and point-in-time restore of an existing cluster.
+//!
+//! ```text
+//! Fill ▶ StopMembers ▶ Retire ▶ Start        then a normal scale-out
+//! │      │             └ the old PVCs are kept but never used again
+//! │      └ all old pods are deleted, and confirmed or accepted as gone
+//! └ while the store serves, a new member restores into its own volume; then the safety backup is taken
+//! ```
+//!
+//! A restore that cannot succeed therefore fails before the store is touched. The safety backup comes last, so that few
+//! writes follow it. Once the phase is Stopping, the restore runs to completion even if its object is deleted.
+
+pub mod cutover;
+pub mod online;
+mod progress;
+
+use crds::TaskStoreRestoreStatus;
+use crds::job::{InPlaceStep, Job, Ordered};
+use crds::restore::RestorePhase;
+
+use crate::plan::draft::Draft;
+use crate::plan::restore::in_place::progress::{no_way_back, note, ours, write};
+use crate::world::{InPlace, cluster_name};
+
+/// Starts the oldest pending restore if no other operation is running.
+pub fn begin(draft: &mut Draft<'_>) {
+    let under_way = ours(draft).and_then(|(.., order)| order);
+    let Some(next) = under_way.or(draft.observed.in_place.first()) else {
+        return;
+    };
+    // A restore with an unresolved source reports its own wait.
+    for other in &draft.observed.in_place {
+        if other.uid != next.uid && other.order.is_some() {
+            let words = format!("waiting for TaskStoreRestore {}", next.name);
+            note(draft, other, RestorePhase::Pending, words);
+        }
+    }
+    if under_way.is_some() {
+        return;
+    }
+    if next.status.phase == RestorePhase::Starting && is_behind(draft, next) {
+        // This restore was performed, but the cluster has lost its status since.
+        if draft.leader.is_some() {
+            note(draft, next, RestorePhase::Completed, String::new());
+        }
+        return;
+    }
+    if was_done(draft, next) {
+        return show(draft, next);
+    }
+    if let Some(words) = refusal(draft, next) {
+        return note(draft, next, RestorePhase::Failed, words);
+    }
+    let Some(order) = &next.order else {
+        return;
+    };
+    if let Some(words) = obstacle(draft) {
+        return note(draft, next, RestorePhase::Pending, words);
+    }
+    let restored = order.source.lineage.incarnation;
+    draft.begin(Job::RestoreInPlace(InPlaceStep::Fill(Ordered {
+        new: draft.next_member(restored.max(draft.identity.incarnation)),
+        restore_uid: next.uid.clone(),
+    })));
+}
+
+/// Whether the restore targets an earlier incarnation of the cluster.
+fn is_behind(draft: &Draft<'_>, order: &InPlace) -> bool {
+    order.identity.cluster_id == draft.identity.cluster_id
+        && order.identity.incarnation < draft.identity.incarnation
+}
+
+/// Whether an earlier object with this name and spec was already applied. A GitOps tool may delete and reapply it,
+/// which must not roll the store back a second time.
+fn was_done(draft: &Draft<'_>, order: &InPlace) -> bool {
+    let restored = draft.plan.progress.restored.as_ref();
+    is_behind(draft, order)
+        && restored.is_some_and(|restored| {
+            restored.restore.as_ref() == Some(&order.name) && order.spec.asks_for(restored)
+        })
+}
+
+/// Reports the result of the earlier object. Its completion time was not recorded.
+fn show(draft: &mut Draft<'_>, order: &InPlace) {
+    let (phase, words) = match draft.leader {
+        Some(_) => (
+            RestorePhase::Completed,
+            "the cluster was already restored; to restore it again, create a new TaskStoreRestore with its current \
+             identity",
+        ),
+        None => (
+            RestorePhase::Starting,
+            "waiting for the cluster to start serving",
+        ),
+    };
+    let status = TaskStoreRestoreStatus {
+        phase,
+        message: Some(words.into()),
+        restored: draft.plan.progress.restored.clone(),
+        ..order.status.clone()
+    };
+    write(draft, order, status);
+}
+
+/// Returns why the restore can never succeed.
+fn refusal(draft: &Draft<'_>, order: &InPlace) -> Option<String> {
+    let name = cluster_name(draft.cluster);
+    if order.identity != draft.identity.lineage() {
+        return Some(format!(
+            "cluster.inPlace.identity does not match the current identity of cluster {name}: copy clusterId and \
+             incarnation from status.identity of the TaskStoreCluster"
+        ));
+    }
+    if let Some(words) = no_way_back(draft, order) {
+        return Some(words);
+    }
+    let has_no_place = order.safety_backup && draft.cluster.spec.backup.is_none();
+    has_no_place.then(|| {
+        format!(
+            "cluster {name} has no destination for the safety backup: set its spec.backup, or set \
+             cluster.inPlace.safetyBackup to false"
+        )
+    })
+}
+
+/// Returns why a restore cannot begin yet.
+fn obstacle(draft: &Draft<'_>) -> Option<String> {
+    if let Some(kind) = draft.job().map(Job::kind) {
+        return Some(format!(
+            "waiting for the cluster's {kind:?} operation to finish"
+        ));
+    }
+    let shipping = draft.orders().shipped();
+    let problem = shipping.map(|news| news.problem.as_str());
+    let problem = problem.filter(|words| !words.is_empty());
+    let backup = draft.plan.backup();
+    // An operator that has just started has no shipping status yet.
+    let is_shipped = backup.shipper.is_none() || shipping.is_some_and(|news| !news.is_starting);
+    let is_behind = shipping.is_some_and(|news| !news.behind.is_zero());
+    let is_unshipped = backup.unshipped_since.is_some() || !is_shipped || is_behind;
+    if draft.leader.is_some() && (is_unshipped || problem.is_some()) {
+        // A restore now would silently lose the writes that are not in the bucket yet.
+        let says = problem.map_or(String::new(), |words| format!(" (last error: {words})"));
+        return Some(format!(
+            "waiting for log shipping to catch up{says}; set spec.backup.logShipping to false to restore from what \
+             the bucket has now"
+        ));
+    }
+    let is_changing = draft.is_changing();
+    is_changing.then(|| "waiting for a membership change to finish".into())
+}
+
+/// Marks pending restores as waiting for the end of hibernation.
+pub fn put_off(draft: &mut Draft<'_>) {
+    let resolved = draft.observed.in_place.iter();
+    for order in resolved.filter(|order| order.order.is_some()) {
+        let words = "waiting for the cluster to resume from hibernation (spec.hibernated)";
+        note(draft, order, RestorePhase::Pending, words.into());
+    }
+}

@@ -1,0 +1,157 @@
+//! Starts a new cluster from a backup, as requested by a TaskStoreRestore.
+//!
+//! ```text
+//! Fill ─▶ Start     one volume is restored offline for a single voter; then a normal scale-out
+//! ```
+//!
+//! The new incarnation is higher than the backup's, so that fencing tokens and revisions keep increasing. If the member
+//! reports that the bucket already has that incarnation or a later one, its volume is reassigned to a member of a still
+//! higher one.
+//!
+//! The volume stays blank until the restore completes, so an interrupted restore can start over. A cluster whose
+//! TaskStoreRestore is missing waits for it and never starts empty.
+
+pub mod in_place;
+
+use crds::MemberId;
+use crds::job::{First, Job, RestoreStep};
+use crds::restore::RestoreUpto;
+use crds::status::Restored;
+use jiff::SignedDuration;
+
+use crate::actions::{PodEnd, VolumeAction};
+use crate::plan::draft::Draft;
+use crate::plan::maintenance::healing;
+use crate::plan::recover::incarnation::raise;
+use crate::plan::roster::Seat;
+use crate::plan::waiting::Waiting;
+use crate::world::{Filled, Life, Phase, Report, Restore, RestoreOrder, Start, VolumeState, uid};
+
+/// Poll interval for the TaskStoreRestore.
+const LOOK_AGAIN: SignedDuration = SignedDuration::from_secs(5);
+
+/// Decides the identity of the restored cluster.
+pub fn begin(draft: &mut Draft<'_>) {
+    if let Some(order) = ordered(draft) {
+        let first = draft.next_member(order.source.lineage.incarnation);
+        record(draft, uid(draft.cluster), first, None);
+    }
+}
+
+/// Resumes after the status was lost, taking the identity from the PVC's labels. PVCs of a previous cluster with this
+/// name are ignored.
+pub fn resume(draft: &mut Draft<'_>, cluster_id: &str, first: MemberId) {
+    let is_own = uid(draft.cluster) == cluster_id;
+    let is_above = match &draft.observed.restore {
+        Some(Restore::Ordered(order)) => first.incarnation() > order.source.lineage.incarnation,
+        _ => true,
+    };
+    match is_own && is_above {
+        true => record(draft, cluster_id, first, None),
+        false => begin(draft),
+    }
+}
+
+/// Starts with the member `new`, which inherits the blank volume of `before`.
+fn record(draft: &mut Draft<'_>, cluster_id: &str, new: MemberId, before: Option<MemberId>) {
+    draft.begin(Job::Restore(RestoreStep::Fill(First { new, before })));
+    raise(draft, cluster_id, new);
+}
+
+fn ordered<'a>(draft: &mut Draft<'a>) -> Option<&'a RestoreOrder> {
+    let observed = draft.observed;
+    if let Some(Restore::Ordered(order)) = &observed.restore {
+        return Some(order);
+    }
+    let has_ended = observed.restore == Some(Restore::Ended);
+    draft.wait(Waiting::RestoreOrder {
+        name: draft.cluster.spec.restored_by.clone().unwrap_or_default(),
+        has_ended,
+    });
+    if !has_ended {
+        look_again(draft);
+    }
+    None
+}
+
+pub fn look_again(draft: &mut Draft<'_>) {
+    draft.wake_at(draft.now + LOOK_AGAIN);
+}
+
+/// Takes the next step of a restore. Returns true while nothing else may be planned.
+pub fn plan(draft: &mut Draft<'_>) -> bool {
+    let Some(&Job::Restore(RestoreStep::Fill(first))) = draft.job() else {
+        return false;
+    };
+    fill(draft, first);
+    true
+}
+
+fn fill(draft: &mut Draft<'_>, step: First) {
+    let (observed, first) = (draft.observed, step.new);
+    let Some(volume) = observed.volume_of(first) else {
+        return match draft.recorded_volume(first) {
+            None => take_over(draft, step),
+            Some(_) => draft.wait(Waiting::VolumeLost(first)),
+        };
+    };
+    if !draft.is_the_one(volume) || volume.state == VolumeState::Retired {
+        return draft.wait(Waiting::VolumeLost(first));
+    }
+    // An existing pod has the request in its arguments. Only a new one needs the TaskStoreRestore.
+    if observed.pod_of(first).is_none() && ordered(draft).is_none() {
+        return;
+    }
+    healing::start(draft, first, Start::Restore, Seat::Voter);
+    let Some(report) = observed.report_of(first) else {
+        return;
+    };
+    if report.phase == Phase::Damaged {
+        return draft.wait(Waiting::Damaged(first, report.damage.clone()));
+    }
+    if let Some(Filled::Outlived(highest)) = report.filled
+        && highest >= first.incarnation()
+    {
+        let next = draft.next_member(highest);
+        return record(draft, &draft.identity.cluster_id, next, Some(first));
+    }
+    if report.begins_alone(first) {
+        note(draft, report);
+        match volume.state {
+            VolumeState::Unformatted => draft.act(VolumeAction::MarkFormatted(volume.seen())),
+            _ => draft.step(Job::Restore(RestoreStep::Start(step))),
+        }
+    } else if observed.restore == Some(Restore::Ended) {
+        // Delete the pod, or a restarted container could still complete a restore that was reported as failed.
+        draft.end_pod(first, PodEnd::Cancelled);
+        ordered(draft);
+    } else {
+        draft.wait(Waiting::Restore(first, report.filled.clone()));
+    }
+}
+
+/// Reassigns the previous member's blank PVC once its pod is gone, or creates a new one.
+fn take_over(draft: &mut Draft<'_>, First { new, before }: First) {
+    let volume = before.and_then(|before| draft.observed.volume_of(before));
+    let Some(volume) = volume.filter(|volume| volume.life == Life::Present) else {
+        return draft.act(VolumeAction::Create(new));
+    };
+    if draft.observed.pod_of(volume.member).is_none() {
+        return draft.act(VolumeAction::Hand(volume.seen(), new));
+    }
+    draft.withdraw_certificate(volume.member);
+    if !draft.end_pod(volume.member, PodEnd::Cancelled) {
+        draft.wait(Waiting::Restore(new, None));
+    }
+}
+
+fn note(draft: &mut Draft<'_>, report: &Report) {
+    if let Some(Filled::Done { restored, .. }) = &report.filled {
+        let upto = match &draft.observed.restore {
+            Some(Restore::Ordered(order)) => order.upto.recorded(),
+            _ => RestoreUpto::default(),
+        };
+        let restored = (**restored).clone();
+        draft.plan.progress.restored = Some(Restored { upto, ..restored });
+    }
+}

@@ -1,0 +1,168 @@
+//! Tests an operator that has just become leader, against a mock API server with a settled store.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use axum::extract::State;
+use axum::http::{Method, StatusCode, Uri};
+use axum::{Json, Router};
+use crds::{MemberId, TaskStoreCluster, names};
+use k8s_openapi::api::core::v1::{Pod, PodStatus};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use operator::authorities::Authorities;
+use operator::certificates::authority;
+use operator::context::Context;
+use operator::first_reports::listens_first;
+use operator::observe::{Cache, Caches, observe};
+use operator::reconcile::reconcile;
+use operator::resources::{pod, secret};
+use operator::world::{Credentials, Start, key};
+use serde_json::{Value, json, to_value};
+
+use crate::world::{self, World, m};
+
+/// A loopback address where nothing listens on a member's port.
+const NOBODY: &str = "127.74.9.9";
+
+#[derive(Clone, Default)]
+struct Server {
+    /// The objects by the end of their path.
+    objects: Arc<BTreeMap<String, Value>>,
+    writes: Arc<Mutex<Vec<String>>>,
+}
+
+async fn answer(
+    State(server): State<Server>,
+    method: Method,
+    uri: Uri,
+    body: String,
+) -> (StatusCode, Json<Value>) {
+    if method != Method::GET {
+        let what = format!("{method} {}", uri.path());
+        server.writes.lock().unwrap().push(what);
+        let sent = serde_json::from_str(&body).unwrap_or_default();
+        return (StatusCode::OK, Json(sent));
+    }
+    let path = uri.path();
+    let absent = json!({"kind": "Status", "status": "Failure", "code": 404, "reason": "NotFound"});
+    let mut objects = server.objects.iter();
+    match objects.find(|(end, _)| path.ends_with(end.as_str())) {
+        Some((_, found)) => (StatusCode::OK, Json(found.clone())),
+        None => (StatusCode::NOT_FOUND, Json(absent)),
+    }
+}
+
+fn running(cluster: &TaskStoreCluster, cluster_id: &str, member: MemberId) -> Pod {
+    let identity = pod::Identity {
+        cluster_id,
+        member,
+        volume: "volume",
+        volume_uid: "uid",
+        restore: None,
+        place: Default::default(),
+    };
+    let mut pod = pod::build(cluster, &identity, "taskstore:1", Start::Serve, true);
+    pod.metadata.uid = Some(member.to_string());
+    pod.metadata.resource_version = Some("1".into());
+    pod.status = Some(PodStatus {
+        phase: Some("Running".into()),
+        pod_ip: Some(NOBODY.into()),
+        ..PodStatus::default()
+    });
+    pod
+}
+
+/// Starts an operator. The API server holds the cluster, and with `has_authority` also its CA.
+async fn begun(cluster: &TaskStoreCluster, has_authority: bool) -> (Server, Arc<Context>, Caches) {
+    let status = cluster.status.as_ref().unwrap();
+    let id = status.identity.as_ref().unwrap().cluster_id.clone();
+    let name = cluster.metadata.name.as_deref().unwrap();
+    let mut objects = BTreeMap::from([(
+        format!("taskstoreclusters/{name}"),
+        to_value(cluster).unwrap(),
+    )]);
+    if has_authority {
+        let held = Authorities::one(authority(&id, jiff::Timestamp::now()).unwrap(), None);
+        let key = secret::authority(cluster, &id, &held);
+        let public = secret::ca_config_map(cluster, &held.bundle_pem());
+        objects.insert(
+            format!("secrets/{}", names::ca_secret(name)),
+            to_value(key).unwrap(),
+        );
+        objects.insert(
+            format!("configmaps/{}", names::ca_config_map(name)),
+            to_value(public).unwrap(),
+        );
+    }
+    let server = Server {
+        objects: Arc::new(objects),
+        ..Server::default()
+    };
+    let router = Router::new().fallback(answer).with_state(server.clone());
+    let pods = [1, 2, 3].map(|number| running(cluster, &id, m(number)));
+    let caches = Caches {
+        pods: Cache::filled(pods),
+        ..Caches::default()
+    };
+    (
+        server,
+        Arc::new(world::server::context(router).await),
+        caches,
+    )
+}
+
+#[tokio::test]
+async fn a_new_leader_writes_nothing_before_trying_each_member() {
+    let cluster = Arc::new(World::at_rest(3).cluster.unwrap());
+    let (server, context, caches) = begun(&cluster, true).await;
+    let pass = async || {
+        let done = reconcile(cluster.clone(), context.clone(), caches.clone()).await;
+        (done.is_ok(), server.writes.lock().unwrap().clone())
+    };
+    assert_eq!(pass().await, (true, Vec::new()));
+    while context.members.is_opening(&key(&cluster)) {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    let (_, writes) = pass().await;
+    assert_ne!(writes, [""; 0], "nobody was reached, and that is news");
+}
+
+/// The last member may report after the operator has read all reports, but before it checks whether all members
+/// have reported.
+#[tokio::test]
+async fn reports_that_arrive_after_the_snapshot_are_awaited() {
+    let cluster = Arc::new(World::at_rest(3).cluster.unwrap());
+    let (_, context, caches) = begun(&cluster, true).await;
+    let key = key(&cluster);
+    let first = reconcile(cluster.clone(), context.clone(), caches.clone()).await;
+    first.unwrap();
+    let (members, facts) = (context.members.known(&key), Credentials::default());
+    let known = operator::world::Observed {
+        members,
+        credentials: facts,
+        default_image: "taskstore:1".into(),
+        ..Default::default()
+    };
+    let observed = observe(&context.client, &caches, &cluster, known);
+    let observed = observed.await.unwrap();
+    while context.members.is_opening(&key) {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    for was_opening in [true, false] {
+        let scope = operator::apply::Scope::new(&context, &cluster, &observed);
+        let waits = listens_first(&scope, was_opening).await;
+        assert_eq!(waits, was_opening);
+    }
+}
+
+#[tokio::test]
+async fn a_terminating_cluster_gets_no_certificate_for_streams() {
+    let mut cluster = World::at_rest(3).cluster.unwrap();
+    cluster.metadata.deletion_timestamp = Some(Time(jiff::Timestamp::now()));
+    let (server, context, caches) = begun(&cluster, false).await;
+    let _ = reconcile(Arc::new(cluster), context, caches).await;
+    let writes = server.writes.lock().unwrap().clone();
+    let made = |write: &&String| !write.ends_with("/status");
+    assert_eq!(writes.iter().find(made), None);
+}

@@ -1,0 +1,576 @@
+//! Runs whole reconciles against a mock API server, with unreachable members.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use axum::body::Bytes;
+use axum::extract::State;
+use axum::http::{Method, StatusCode, Uri};
+use axum::{Json, Router};
+use crds::conditions::get;
+use crds::names::{annotation, label};
+use crds::{ConditionType, TaskStoreCluster};
+use operator::context::Context;
+use operator::observe::{Cache, Caches, OfCluster};
+use operator::reconcile::reconcile;
+use operator::resources::{self, pod};
+use operator::world::{Start, key};
+use operator::{certificates, orphans};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::world::{self, World};
+
+const CLUSTER: &str = "/apis/taskstore.dev/v1alpha1/namespaces/shop/taskstoreclusters/demo";
+const CORE: &str = "/api/v1/namespaces/shop";
+/// A loopback address where nothing listens on a member's port.
+const NOBODY: &str = "127.74.9.9";
+/// A priority class that does not exist.
+const WRONG_CLASS: &str = "hihg";
+/// An image that an admission policy forbids.
+const WRONG_IMAGE: &str = "elsewhere.example/taskstore:2";
+
+#[derive(Clone, Default)]
+struct Server {
+    objects: Arc<Mutex<BTreeMap<String, Value>>>,
+    /// Paths of the Secrets that were read.
+    secrets_read: Arc<Mutex<Vec<String>>>,
+    /// Whether somebody deletes all Secrets at the moment when a ConfigMap is created.
+    loses_secrets: Arc<AtomicBool>,
+    /// How many Gi of memory all pods together may request.
+    quota: Arc<Mutex<Option<u64>>>,
+}
+
+/// Returns how many Gi of memory a pod requests.
+fn memory(pod: &Value) -> u64 {
+    let containers = pod["spec"]["containers"].as_array().into_iter().flatten();
+    let asked = containers.filter_map(|it| it["resources"]["requests"]["memory"].as_str());
+    let asked = asked.filter_map(|amount| amount.strip_suffix("Gi")?.parse::<u64>().ok());
+    asked.sum()
+}
+
+fn failed(code: u16, reason: &str, message: &str) -> (StatusCode, Json<Value>) {
+    let status = json!({
+        "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
+        "reason": reason, "code": code, "message": message,
+    });
+    (StatusCode::from_u16(code).unwrap(), Json(status))
+}
+
+async fn answer(
+    State(server): State<Server>,
+    method: Method,
+    uri: Uri,
+    body: Bytes,
+) -> (StatusCode, Json<Value>) {
+    let mut sent: Value = serde_json::from_slice(&body).unwrap_or_default();
+    let path = uri.path();
+    let (path, is_status) = match path.strip_suffix("/status") {
+        Some(path) => (path.to_owned(), true),
+        None => (path.to_owned(), false),
+    };
+    let mut objects = server.objects.lock().unwrap();
+    let known = objects.get(&path).cloned();
+    if path.contains("/pods") && sent["spec"].to_string().contains(WRONG_IMAGE) {
+        return failed(403, "Forbidden", "a policy allows only our own registry");
+    }
+    let pods = objects.iter().filter(|(path, _)| path.contains("/pods/"));
+    let pods: Vec<&Value> = pods.map(|(_, pod)| pod).collect();
+    if path.ends_with("/pods") {
+        if method == Method::GET {
+            return (StatusCode::OK, Json(json!({"metadata": {}, "items": pods})));
+        }
+        let (asked, used) = (memory(&sent), pods.into_iter().map(memory).sum::<u64>());
+        let quota = *server.quota.lock().unwrap();
+        if let Some(quota) = quota.filter(|quota| used + asked > *quota) {
+            let words = format!(
+                "pods \"demo-0-0\" is forbidden: exceeded quota: team, requested: requests.memory={asked}Gi, \
+                 used: requests.memory={used}Gi, limited: requests.memory={quota}Gi"
+            );
+            return failed(403, "Forbidden", &words);
+        }
+    }
+    match (&method, known) {
+        (&Method::GET, known) => {
+            if path.contains("/secrets/") {
+                server.secrets_read.lock().unwrap().push(path);
+            }
+            known.map_or_else(
+                || failed(404, "NotFound", "not found"),
+                |found| (StatusCode::OK, Json(found)),
+            )
+        }
+        (&Method::POST, _) => {
+            if sent["spec"]["priorityClassName"] == WRONG_CLASS {
+                let words = format!("no PriorityClass with name {WRONG_CLASS} was found");
+                return failed(
+                    403,
+                    "Forbidden",
+                    &format!("pods \"demo-0-0\" is forbidden: {words}"),
+                );
+            }
+            let path = format!(
+                "{path}/{}",
+                sent["metadata"]["name"].as_str().unwrap_or("event")
+            );
+            if objects.contains_key(&path) {
+                return failed(409, "AlreadyExists", "it exists");
+            }
+            if path.contains("/configmaps/") && server.loses_secrets.swap(false, Ordering::Relaxed)
+            {
+                objects.retain(|path, _| !path.contains("/secrets/"));
+            }
+            if uri.query().is_some_and(|query| query.contains("dryRun")) {
+                return (StatusCode::OK, Json(sent));
+            }
+            server.put(&mut objects, path, sent)
+        }
+        (_, None) => failed(404, "NotFound", "not found"),
+        (&Method::DELETE, Some(known)) => {
+            objects.remove(&path);
+            (StatusCode::OK, Json(known))
+        }
+        (_, Some(known)) => {
+            let version = &sent["metadata"]["resourceVersion"];
+            if !version.is_null() && *version != known["metadata"]["resourceVersion"] {
+                return failed(409, "Conflict", "it has changed");
+            }
+            let mut next = known;
+            match (is_status, method) {
+                (true, _) => next["status"] = sent["status"].take(),
+                (false, Method::PATCH) => merge(&mut next, sent),
+                _ => {
+                    sent["metadata"]["uid"] = next["metadata"]["uid"].take();
+                    next = sent;
+                }
+            }
+            server.put(&mut objects, path, next)
+        }
+    }
+}
+
+fn merge(into: &mut Value, change: Value) {
+    match change {
+        Value::Object(fields) => {
+            for (key, value) in fields {
+                merge(&mut into[key], value);
+            }
+        }
+        other => *into = other,
+    }
+}
+
+impl Server {
+    fn put(
+        &self,
+        objects: &mut BTreeMap<String, Value>,
+        path: String,
+        mut object: Value,
+    ) -> (StatusCode, Json<Value>) {
+        let meta = &mut object["metadata"];
+        let version = meta["resourceVersion"]
+            .as_str()
+            .and_then(|known| known.parse().ok());
+        meta["resourceVersion"] = json!((version.unwrap_or(0_u64) + 1).to_string());
+        if meta["uid"].is_null() {
+            meta["uid"] = json!(format!("{path}-{}", fastrand::u64(..)));
+            meta["creationTimestamp"] = json!("2026-11-25T12:00:00Z");
+        }
+        objects.insert(path, object.clone());
+        (StatusCode::OK, Json(object))
+    }
+
+    /// Begins with a store of three members at rest, of which only the cluster, the volumes and the pods exist.
+    fn with_store() -> Self {
+        let server = Self::default();
+        let cluster = World::at_rest(3).cluster.unwrap();
+        let status = cluster.status.clone().unwrap();
+        let cluster_id = status.identity.unwrap().cluster_id;
+        let mut objects = server.objects.lock().unwrap();
+        let mut put = |path: String, object: Value| _ = server.put(&mut objects, path, object);
+        for member in &status.members {
+            let uid = member.pvc_uid.as_deref().unwrap();
+            let mut claim = json!(resources::pvc::build(&cluster, &cluster_id, member.id));
+            claim["metadata"]["uid"] = json!(uid);
+            claim["metadata"]["labels"][label::FORMATTED] = json!("true");
+            put(
+                format!("{CORE}/persistentvolumeclaims/{}", member.pod),
+                claim,
+            );
+            let identity = pod::Identity {
+                cluster_id: &cluster_id,
+                member: member.id,
+                volume: &member.pod,
+                volume_uid: uid,
+                restore: None,
+                place: Default::default(),
+            };
+            let mut pod = json!(pod::build(
+                &cluster,
+                &identity,
+                "taskstore:1",
+                Start::Serve,
+                true
+            ));
+            pod["status"] = json!({
+                "phase": "Running", "podIP": NOBODY, "conditions": [{"type": "Ready", "status": "True"}],
+            });
+            put(format!("{CORE}/pods/{}", member.pod), pod);
+        }
+        let mut cluster = json!(cluster);
+        cluster["metadata"]["resourceVersion"] = json!("1");
+        put(CLUSTER.into(), cluster);
+        drop(objects);
+        server
+    }
+
+    async fn operator(&self) -> Arc<Context> {
+        let router = Router::new().fallback(answer).with_state(self.clone());
+        Arc::new(world::server::context(router).await)
+    }
+
+    fn cached<K: DeserializeOwned + OfCluster, P: Clone + From<K>>(&self, kind: &str) -> Cache<P> {
+        let objects = self.objects.lock().unwrap();
+        let found = objects
+            .iter()
+            .filter(|(path, _)| path.contains(&format!("/{kind}/")));
+        let found = found.map(|(_, object)| serde_json::from_value::<K>(object.clone()).unwrap());
+        Cache::filled(found.collect::<Vec<_>>())
+    }
+
+    fn caches(&self) -> Caches {
+        use k8s_openapi::api::core::v1::{
+            ConfigMap, PersistentVolumeClaim, Pod, Service, ServiceAccount,
+        };
+        use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+        Caches {
+            pods: self.cached::<Pod, _>("pods"),
+            claims: self.cached::<PersistentVolumeClaim, _>("persistentvolumeclaims"),
+            services: self.cached::<Service, _>("services"),
+            accounts: self.cached::<ServiceAccount, _>("serviceaccounts"),
+            config_maps: self.cached::<ConfigMap, _>("configmaps"),
+            budgets: self.cached::<PodDisruptionBudget, _>("poddisruptionbudgets"),
+            ..Caches::default()
+        }
+    }
+
+    fn cluster(&self) -> TaskStoreCluster {
+        serde_json::from_value(self.get(CLUSTER)).unwrap()
+    }
+
+    fn get(&self, path: &str) -> Value {
+        self.objects
+            .lock()
+            .unwrap()
+            .get(path)
+            .cloned()
+            .unwrap_or_default()
+    }
+
+    fn edit(&self, change: impl FnOnce(&mut Value)) {
+        let mut objects = self.objects.lock().unwrap();
+        let mut cluster = objects[CLUSTER].clone();
+        change(&mut cluster);
+        let _ = self.put(&mut objects, CLUSTER.into(), cluster);
+    }
+
+    /// Returns the paths of all objects but events.
+    fn names(&self) -> BTreeSet<String> {
+        let objects = self.objects.lock().unwrap();
+        let lasting = objects.keys().filter(|path| !path.contains("/events/"));
+        lasting.cloned().collect()
+    }
+
+    fn delete(&self, is_lost: impl Fn(&str) -> bool) {
+        self.objects
+            .lock()
+            .unwrap()
+            .retain(|path, _| !is_lost(path));
+    }
+
+    /// Sets a field of the spec, which makes it the next generation.
+    fn set(&self, field: &str, value: Value) {
+        self.edit(|cluster| {
+            cluster["spec"][field] = value;
+            let generation = &mut cluster["metadata"]["generation"];
+            *generation = json!(generation.as_i64().unwrap() + 1);
+        });
+    }
+
+    /// Returns why the spec is refused, if it is.
+    fn refusal(&self) -> Option<String> {
+        let conditions = self.cluster().status.unwrap().conditions;
+        let said = get(&conditions, ConditionType::Progressing).unwrap();
+        (said.reason == "InvalidSpec").then(|| said.message.clone())
+    }
+
+    /// Runs passes until they change nothing more.
+    async fn settle(&self, operator: &Arc<Context>) {
+        for _ in 0..50 {
+            let before = self.objects.lock().unwrap().clone();
+            let cluster = Arc::new(self.cluster());
+            let done = reconcile(cluster.clone(), operator.clone(), self.caches()).await;
+            let is_opening = || operator.members.is_opening(&key(&cluster));
+            let was_opening = is_opening();
+            while is_opening() {
+                tokio::time::sleep(Duration::from_millis(2)).await;
+            }
+            if !was_opening && done.is_ok() && *self.objects.lock().unwrap() == before {
+                return;
+            }
+        }
+        panic!("it never settles: {:#?}", self.cluster().status);
+    }
+}
+
+fn certificates_in(pem: &Value) -> usize {
+    let text: k8s_openapi::ByteString = serde_json::from_value(pem.clone()).unwrap();
+    let text = String::from_utf8(text.0).unwrap();
+    operator::authorities::fingerprints(&text).len()
+}
+
+#[tokio::test]
+async fn deleted_objects_are_recreated_and_an_idle_store_reads_no_secret() {
+    let server = Server::with_store();
+    let operator = server.operator().await;
+    server.settle(&operator).await;
+    let (all, ca) = (
+        server.names(),
+        server.get(&format!("{CORE}/configmaps/demo-ca")),
+    );
+    server.secrets_read.lock().unwrap().clear();
+    server.settle(&operator).await;
+    assert_eq!(*server.secrets_read.lock().unwrap(), [""; 0]);
+
+    server.delete(|path| path.contains("/secrets/") || path.contains("/configmaps/"));
+    server.settle(&operator).await;
+    assert_eq!(server.names(), all);
+    assert_eq!(
+        server.get(&format!("{CORE}/configmaps/demo-ca"))["data"],
+        ca["data"]
+    );
+
+    // The Secrets go one after the other, while the operator looks at them.
+    server.loses_secrets.store(true, Ordering::Relaxed);
+    server.delete(|path| path.contains("/configmaps/"));
+    server.settle(&operator).await;
+    assert_eq!(server.names(), all);
+
+    server.delete(|path| path.contains("/secrets/"));
+    server.edit(|cluster| cluster["metadata"]["annotations"] = json!({"look": "again"}));
+    server.settle(&operator).await;
+    assert_eq!(server.names(), all);
+}
+
+#[tokio::test]
+async fn after_a_lost_ca_key_certificates_stay_until_all_trust_the_new_ca() {
+    let server = Server::with_store();
+    server.settle(&server.operator().await).await;
+    let (all, own) = (server.names(), format!("{CORE}/secrets/demo-1-1-tls"));
+    let (clients, public) = (
+        format!("{CORE}/secrets/demo-client-tls"),
+        format!("{CORE}/configmaps/demo-ca"),
+    );
+    let before = [&own, &clients].map(|path| server.get(path));
+    server.delete(|path| path.ends_with("/secrets/demo-ca") || path.ends_with("/pods/demo-1-2"));
+    server.settle(&server.operator().await).await;
+    assert_eq!(
+        server.names(),
+        all,
+        "the pod that was lost meanwhile is back, too"
+    );
+    let after = [&own, &clients].map(|path| server.get(path));
+    for (entry, is_kept) in [("peer.crt", true), ("peer.key", true), ("ca.crt", false)] {
+        let [one, other] = [&before[0], &after[0]].map(|secret| secret["data"][entry].clone());
+        assert_eq!(one == other, is_kept, "{entry}");
+    }
+    assert_eq!(before[1]["data"]["tls.crt"], after[1]["data"]["tls.crt"]);
+    assert_eq!(certificates_in(&after[0]["data"]["ca.crt"]), 2);
+    let public = server.get(&public)["data"]["ca.crt"]
+        .as_str()
+        .unwrap()
+        .to_owned();
+    assert_eq!(operator::authorities::fingerprints(&public).len(), 2);
+    assert!(certificates::expires(public.as_bytes()).is_ok());
+    let rotation = server.cluster().status.unwrap().tls.unwrap().rotation;
+    assert!(
+        rotation.is_some(),
+        "the next steps are those of any rotation"
+    );
+}
+
+#[tokio::test]
+async fn when_all_secrets_are_lost_the_published_ca_stays_trusted_while_members_use_it() {
+    for (do_members_run, trusted) in [(true, 2), (false, 1)] {
+        let server = Server::with_store();
+        server.settle(&server.operator().await).await;
+        let published = || {
+            let found = server.get(&format!("{CORE}/configmaps/demo-ca"));
+            operator::authorities::fingerprints(found["data"]["ca.crt"].as_str().unwrap())
+        };
+        let before = published();
+        server.delete(|path| {
+            path.contains("/secrets/") || !do_members_run && path.contains("/pods/")
+        });
+        server.settle(&server.operator().await).await;
+        assert_eq!(published().len(), trusted);
+        assert_eq!(published().contains(&before[0]), do_members_run);
+        let own = server.get(&format!("{CORE}/secrets/demo-1-1-tls"));
+        assert_eq!(certificates_in(&own["data"]["ca.crt"]), trusted);
+    }
+}
+
+#[tokio::test]
+async fn a_lost_pod_is_recreated_from_the_accepted_spec() {
+    let server = Server::with_store();
+    server.settle(&server.operator().await).await;
+    let before = server.get(&format!("{CORE}/pods/demo-1-1"));
+    server.edit(|cluster| {
+        cluster["spec"]["scheduling"]["priorityClassName"] = json!(WRONG_CLASS);
+        cluster["metadata"]["generation"] = json!(2);
+    });
+    server.delete(|path| path.ends_with("/pods/demo-1-2"));
+    server.settle(&server.operator().await).await;
+    let again = server.get(&format!("{CORE}/pods/demo-1-2"));
+    assert_eq!(again["spec"]["priorityClassName"], Value::Null);
+    assert_eq!(again["spec"]["hostname"], "demo-1-2");
+    assert_eq!(server.get(&format!("{CORE}/pods/demo-1-1")), before);
+    let conditions = server.cluster().status.unwrap().conditions;
+    let said = get(&conditions, ConditionType::Progressing).unwrap();
+    let words =
+        "spec.scheduling.priorityClassName: no PriorityClass with name hihg was found; until";
+    assert!(said.message.starts_with(words), "{}", said.message);
+    let spec = &server.cluster().spec;
+    assert_eq!(
+        spec.scheduling.priority_class_name.as_deref(),
+        Some(WRONG_CLASS)
+    );
+}
+
+#[tokio::test]
+async fn a_forbidden_image_is_reported_and_a_lost_pod_keeps_the_previous_one() {
+    let app = |image| json!({"spec": {"containers": [{"name": "app", "image": image}]}});
+    for (field, good, wrong) in [
+        ("image", Value::Null, json!(WRONG_IMAGE)),
+        ("template", app("app:1"), app(WRONG_IMAGE)),
+    ] {
+        let server = Server::with_store();
+        let operator = server.operator().await;
+        server.set(field, good);
+        // The pods are made again, so that they are those of the good spec.
+        server.delete(|path| path.contains("/pods/"));
+        server.settle(&operator).await;
+        let all = server.names();
+        server.set(field, wrong);
+        server.delete(|path| path.ends_with("/pods/demo-1-2"));
+        server.settle(&operator).await;
+        assert_eq!(server.names(), all, "{field}");
+        let said = server.refusal().expect(field);
+        let words = format!("spec.{field}: a policy allows only our own registry; until");
+        assert!(said.starts_with(&words), "{said}");
+    }
+}
+
+#[tokio::test]
+async fn resources_are_accepted_only_if_the_quota_fits_all_members() {
+    let asking = |memory: u64| json!({"requests": {"memory": format!("{memory}Gi")}});
+    // With 5Gi, two members would get their new pods and the third would not.
+    for (quota, raised, fits) in [(4, 3, false), (5, 2, false), (6, 2, true)] {
+        let server = Server::with_store();
+        let operator = server.operator().await;
+        server.set("resources", asking(1));
+        server.delete(|path| path.contains("/pods/"));
+        server.settle(&operator).await;
+        *server.quota.lock().unwrap() = Some(quota);
+        server.set("resources", asking(raised));
+        server.settle(&operator).await;
+        let said = server.refusal();
+        assert_eq!(said.is_none(), fits, "{quota}: {said:?}");
+        assert!(said.is_none_or(
+            |said| said.starts_with("spec.resources: ") && said.contains("quota: team")
+        ));
+
+        let lost = format!("{CORE}/pods/demo-1-2");
+        server.delete(|path| path == lost);
+        server.settle(&operator).await;
+        let expected = if fits { raised } else { 1 };
+        assert_eq!(memory(&server.get(&lost)), expected, "{quota}");
+
+        *server.quota.lock().unwrap() = Some(3 * raised);
+        server.settle(&operator).await;
+        assert_eq!(server.refusal(), None, "the quota was raised");
+    }
+}
+
+#[tokio::test]
+async fn pause_applies_even_in_an_invalid_spec() {
+    let server = Server::with_store();
+    let operator = server.operator().await;
+    server.settle(&operator).await;
+    server.set("replicas", json!(4));
+    server.set("paused", json!(true));
+    let lost = format!("{CORE}/pods/demo-1-2");
+    server.delete(|path| path == lost);
+    server.settle(&operator).await;
+    assert_eq!(server.get(&lost), Value::Null);
+}
+
+#[tokio::test]
+async fn user_metadata_on_the_ca_and_secrets_is_kept_without_extra_reads() {
+    let server = Server::with_store();
+    let operator = server.operator().await;
+    server.settle(&operator).await;
+    let paths = ["configmaps/demo-ca", "secrets/demo-client-tls"].map(|it| format!("{CORE}/{it}"));
+    let noted =
+        json!({"metadata": {"labels": {"team": "shop"}, "annotations": {"copy-to": "app"}}});
+    for path in &paths {
+        merge(
+            server.objects.lock().unwrap().get_mut(path).unwrap(),
+            noted.clone(),
+        );
+    }
+    server.secrets_read.lock().unwrap().clear();
+    server.settle(&operator).await;
+    assert_eq!(*server.secrets_read.lock().unwrap(), [""; 0]);
+
+    let before = paths.each_ref().map(|path| server.get(path));
+    server.set("tls", json!({"rotate": "now"}));
+    server.settle(&operator).await;
+    for (path, before) in paths.iter().zip(before) {
+        let after = server.get(path);
+        assert_ne!(after["data"], before["data"], "{path}");
+        assert!(resources::covers(&after, &noted), "{}", after["metadata"]);
+    }
+}
+
+#[tokio::test]
+async fn the_published_ca_is_deleted_with_its_cluster_but_copies_are_kept() {
+    let server = Server::with_store();
+    let operator = server.operator().await;
+    server.settle(&operator).await;
+    let path = format!("{CORE}/configmaps/demo-ca");
+    let mut copy = server.get(&path);
+    assert_eq!(copy["metadata"]["ownerReferences"], Value::Null);
+    assert_eq!(
+        copy["metadata"]["annotations"][annotation::CA_OF],
+        "shop/demo"
+    );
+    copy["metadata"]["namespace"] = json!("app");
+    let elsewhere = "/api/v1/namespaces/app/configmaps/demo-ca";
+    server
+        .objects
+        .lock()
+        .unwrap()
+        .insert(elsewhere.into(), copy.clone());
+    for namespace in ["app", "shop"] {
+        let gone = (namespace.to_owned(), "demo".to_owned());
+        let deleted = orphans::delete_ca(&operator.client, &server.caches(), &gone).await;
+        deleted.unwrap();
+    }
+    assert_eq!(
+        (server.get(&path), server.get(elsewhere)),
+        (Value::Null, copy)
+    );
+}
